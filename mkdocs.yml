@@ -46,7 +46,7 @@ nav:
   - Every command: commands.md
   - Faults: faults.md
   - Histories of other tools: histories.md
-  - Hearsay's own cluster: cluster.md
+  - The built-in cluster: cluster.md
   - Glossary: glossary.md
   - Changing Hearsay: changing.md
   - How it works:

@@ -185,7 +185,7 @@ def zoo(session: nox.Session) -> None:
 
 @nox.session
 def bench(session: nox.Session) -> None:
-    """Compare our cluster with PySyncObj and etcd; arguments go to ``benchmarks.cluster``."""
+    """Compare the built-in cluster with PySyncObj and etcd, by ``benchmarks.cluster``."""
     session.run(PYTHON, "-m", "benchmarks.cluster", *session.posargs)
 
 

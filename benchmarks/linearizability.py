@@ -62,9 +62,9 @@ from hearsay.checker.base import Budget
 from hearsay.checker.linearizability import check as checking
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
-from hearsay.checker.linearizability.near_linear.base import Clash, Rows
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample, Rows
 from hearsay.checker.linearizability.near_linear.choose import dispatch_all
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.compile_kernels import compile_kernels
 from hearsay.histories.formats.read import read_history
@@ -168,7 +168,7 @@ def _checked(case: Case, limit: float) -> Prepare:
 
 def _recorded(path: Path, model: str, limit: float) -> Prepare:
     """Return a ``Prepare`` function that ignores its size argument and loads ``path``."""
-    return lambda _: _prepared(read_history(path, FORMS[model]).history, model, limit, None)
+    return lambda _: _prepared(read_history(path, CODECS[model]).history, model, limit, None)
 
 
 def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
@@ -204,7 +204,7 @@ def _from_lengths(ops: int) -> Prepared:
     return Prepared(lambda: _all_linearizable(decide_placed(Rows.of(columns), place)))
 
 
-def _all_linearizable(answers: Sequence[Answer[Clash]]) -> bool:
+def _all_linearizable(answers: Sequence[Answer[PatternCounterexample]]) -> bool:
     return all(isinstance(answer, Linearizable) for answer in answers)
 
 
@@ -269,7 +269,7 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
     before = _resident_bytes()
     best = math.inf
     right: object = None
-    theirs: Timed | str | None = None
+    peer_time: Timed | str | None = None
     with unexplained, ExitStack() as stack:
         rival = None
         if program is not None and prepared.history is not None:
@@ -279,14 +279,15 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
                 seconds, right = _timed(prepared.judge)
                 best = min(best, seconds)
             if rival is not None and (
-                theirs is None or (isinstance(theirs, Timed) and _is_repeated(turn, theirs.seconds))
+                peer_time is None
+                or (isinstance(peer_time, Timed) and _is_repeated(turn, peer_time.seconds))
             ):
-                theirs = _better(theirs, rival.check())
+                peer_time = _better(peer_time, rival.check())
     memory = max(_peak_bytes() - before, 0)
     explained = best
     if isinstance(right, Invalid):
         explained, _ = _timed(prepared.judge)
-    return Cost(best, explained, memory, type(right).__name__, theirs)
+    return Cost(best, explained, memory, type(right).__name__, peer_time)
 
 
 def _timed(judge: Judge) -> tuple[float, object]:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.lab.cli.zoo_live import RUN_SECONDS, LiveRow, hunt_with
-from hearsay.lab.exploration.live_bug_hunt import live_config
+from hearsay.lab.exploration.live_bug_hunt import options_of_live_run
 from hearsay.lab.exploration.live_explorers import LIVE_EXPLORERS, live_explorer
 from hearsay.runs.options import ALL
 from hearsay.seeds import derive
@@ -35,7 +35,7 @@ BUGS: Final = (
 def _hunt(bug: str, number: int, runs_max: int, explore: str) -> tuple[LiveRow, float]:
     """Return the result of one hunt, and how many seconds it took."""
     seed = derive(number, bug).getrandbits(31)
-    first = replace(live_config(CATALOGUE[bug], seed, RUN_SECONDS), faults=(ALL,))
+    first = replace(options_of_live_run(CATALOGUE[bug], seed, RUN_SECONDS), faults=(ALL,))
     clock = RunClock()
     with TemporaryDirectory() as store:
         row = hunt_with(live_explorer(explore, first), bug, runs_max, Path(store))

@@ -71,7 +71,7 @@ class Case:
 
 def object_history(case: Case, seed: int) -> History:
     """Make a history as ``case`` describes, including its planted wrong answer, if any."""
-    ops = list(simulated(case, random.Random(seed)).ops)
+    ops = list(simulate_history(case, random.Random(seed)).ops)
     late = [
         op.index
         for op in ops[int(0.95 * case.ops) :]
@@ -136,7 +136,7 @@ def _answer(ops: list[Op], at: int, value: Scalar) -> None:
     ops[at] = replace(ops[at], outcome=Ok((value,)))
 
 
-def simulated(case: Case, rng: random.Random) -> History:
+def simulate_history(case: Case, rng: random.Random) -> History:
     """Make the history that clients of a correct object see."""
     waiting = [(rng.randrange(_SPAN), client) for client in range(case.clients)]
     heapq.heapify(waiting)

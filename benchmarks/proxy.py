@@ -31,7 +31,7 @@ from benchmarks.proxy_peers import (
     serve_calls,
 )
 from hearsay.nemesis.proxy.control import ProxyLayer
-from hearsay.system_under_test.conditions import Meddled, Meddling
+from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.wall_clock import cpu_seconds
 
@@ -42,7 +42,7 @@ ROUNDS = 500
 BULK_BYTES = 512 << 20
 
 
-RELAYED = Meddled(Meddling.FAIL, methods=("Never",))
+RELAYED = RpcFault(RpcFaultKind.FAIL, methods=("Never",))
 """A link fault that matches no gRPC call, so the proxy parses every call but changes none."""
 
 
@@ -60,7 +60,7 @@ class Measured:
     cpu_ns_per_call: list[float] = field(default_factory=list)
 
 
-async def asked(client: Peer, work: Callable[..., Any], *arguments: Any) -> Any:
+async def run_in(client: Peer, work: Callable[..., Any], *arguments: Any) -> Any:
     """Run ``work`` in the process ``client`` and return its result, without blocking the proxy."""
     done = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -77,7 +77,7 @@ async def measure_bytes(turns: int, connections: int) -> dict[str, Measured]:
     """Measure round trips, bulk transfer and many connections, directly and through a proxy."""
     client, server = Peer(), Peer()
     try:
-        host, port = await asked(server, serve)
+        host, port = await run_in(server, serve)
         async with ProxyLayer([NODE], random.Random(0)) as layer:
             layer.retarget(NODE, host, port)
             ways = {DIRECT: (host, port), PROXIED: layer.address(CLIENTS, NODE)}
@@ -87,7 +87,7 @@ async def measure_bytes(turns: int, connections: int) -> dict[str, Measured]:
                     await _bytes_turn(client, found[way], address)
             for way, address in ways.items():
                 measured = found[way]
-                measured.echoed, measured.opening_ns, measured.echoing_ns = await asked(
+                measured.echoed, measured.opening_ns, measured.echoing_ns = await run_in(
                     client, crowd, address, connections
                 )
             return found
@@ -97,9 +97,9 @@ async def measure_bytes(turns: int, connections: int) -> dict[str, Measured]:
 
 
 async def _bytes_turn(client: Peer, measured: Measured, address: Address) -> None:
-    measured.round_trips_ns += await asked(client, ping_pong, address, SIZE, ROUNDS)
+    measured.round_trips_ns += await run_in(client, ping_pong, address, SIZE, ROUNDS)
     before = cpu_seconds()
-    taken = await asked(client, pour, address, BULK_BYTES)
+    taken = await run_in(client, pour, address, BULK_BYTES)
     measured.bytes_per_s.append(BULK_BYTES / taken * 1e9)
     measured.bytes_per_cpu_s.append(BULK_BYTES / max(1e-9, cpu_seconds() - before))
 
@@ -108,7 +108,7 @@ async def measure_calls(turns: int) -> dict[str, Measured]:
     """Measure gRPC calls on three paths: direct, proxied as bytes, and proxied call by call."""
     client, server = Peer(), Peer()
     try:
-        host, port = await asked(server, serve_calls)
+        host, port = await run_in(server, serve_calls)
         async with (
             ProxyLayer([NODE], random.Random(0)) as plain,
             ProxyLayer([NODE], random.Random(0)) as following,
@@ -125,7 +125,7 @@ async def measure_calls(turns: int) -> dict[str, Measured]:
             for _ in range(turns):
                 for way, address in ways.items():
                     before = cpu_seconds()
-                    found[way].calls_ns += await asked(client, call, address, SIZE, ROUNDS)
+                    found[way].calls_ns += await run_in(client, call, address, SIZE, ROUNDS)
                     used_ns = (cpu_seconds() - before) * 1e9
                     if way != DIRECT:
                         found[way].cpu_ns_per_call.append(used_ns / ROUNDS)

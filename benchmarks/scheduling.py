@@ -46,12 +46,12 @@ def answer(call: Call) -> Outcome:
     return Ok() if answers_with(call, 0) else Ok((None,))
 
 
-def generate(config: RunOptions, ops: int) -> None:
+def generate(options: RunOptions, ops: int) -> None:
     """Ask the workload's generator for ``ops`` calls, each answered before the next."""
-    generator = workload_of(config).generator(random.Random(config.seed))
-    free = deque(map(ProcessId, range(config.concurrency)))
+    generator = workload_of(options).generator(random.Random(options.seed))
+    free = deque(map(ProcessId, range(options.concurrency)))
     for now in range(ops):
-        context = Context(Nanos(now), tuple(free), config.concurrency)
+        context = Context(Nanos(now), tuple(free), options.concurrency)
         step, generator = generator.next(context)
         assert isinstance(step, Invoke), (
             "the generator must yield a call while all clients are idle"
@@ -62,25 +62,25 @@ def generate(config: RunOptions, ops: int) -> None:
         generator = generator.update(done)
 
 
-def drive(config: RunOptions, ops: int, write: Callable[[Event], None]) -> None:
+def drive(options: RunOptions, ops: int, write: Callable[[Event], None]) -> None:
     """Run a driver until ``ops`` operations are done; pass each journal event to ``write``."""
-    driver = driver_of(config, workload_of(config), Schedule(steps=(heal_at(0),)))
+    driver = driver_of(options, workload_of(options), Schedule(steps=(heal_at(0),)))
     now, done = Nanos(0), 0
     _obey(driver.start(now), write)
     while done < ops:
         now = Nanos(now + 1)
         for process, call in _obey(driver.poll(now), write):
-            _obey(driver.completed(process, answer(call), now), write)
+            _obey(driver.record_completion(process, answer(call), now), write)
             done += 1
 
 
-def record(config: RunOptions, ops: int) -> None:
+def record(options: RunOptions, ops: int) -> None:
     """Run ``drive`` with the events written to a temporary journal file."""
     with (
         tempfile.TemporaryDirectory() as directory,
         JournalWriter(Path(directory) / "journal.jsonl") as journal,
     ):
-        drive(config, ops, journal.write)
+        drive(options, ops, journal.write)
 
 
 def _obey(
@@ -121,7 +121,7 @@ def main(
     ] = "register",
     concurrency: Annotated[int, typer.Option(help="Number of concurrent clients.")] = 10,
 ) -> None:
-    config = RunOptions(
+    options = RunOptions(
         seed=1,
         workload=workload,
         concurrency=concurrency,
@@ -130,9 +130,9 @@ def main(
         faults=(),
     )
     stages: dict[str, Callable[[], None]] = {
-        "generator": lambda: generate(config, ops),
-        "and driver": lambda: drive(config, ops, forget),
-        "and journal": lambda: record(config, ops),
+        "generator": lambda: generate(options, ops),
+        "and driver": lambda: drive(options, ops, forget),
+        "and journal": lambda: record(options, ops),
     }
     table = Table("stage", "us per operation", "operations/s")
     for name, work in stages.items():

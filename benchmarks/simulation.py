@@ -40,15 +40,15 @@ class Measured:
 
 
 def plan_of(nodes: int, seed: int, rate_hz: float) -> Plan:
-    config = RunOptions(
+    options = RunOptions(
         seed=seed,
         nodes=nodes,
-        faults=("partition", "kill", "pause", "weather", "power", "crash"),
+        faults=("partition", "kill", "pause", "lossy", "power", "crash"),
         time_s=SECONDS,
         concurrency=CONCURRENCY,
         rate_hz=rate_hz,
     )
-    return Plan(config=config, schedule=plan_faults(config), world=WorldOptions(nodes=nodes))
+    return Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=nodes))
 
 
 def measure(plan: Plan) -> Measured:

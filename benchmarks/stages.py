@@ -1,4 +1,4 @@
-"""Break the latency of writes down into stages, from the traces that our nodes write anyway.
+"""Break the latency of writes down into stages, from the traces of the built-in nodes.
 
 All processes of one machine share its monotonic clock, so times of client, leader and followers can
 be subtracted. Only the first follower to sync a write counts: with three nodes, it completes the

@@ -33,10 +33,10 @@ from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import Judgement, check, judge
 from hearsay.checker.transactions.checker import DEFAULT_MODELS
 from hearsay.checker.transactions.drawing import draw
-from hearsay.garbage_collection import uncollected
+from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.call import Append, Ok, Read, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
-from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS
+from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.formats.syntax.edn_kernel import in_json
@@ -304,7 +304,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         yield _timed("1 % stale reads", size, lambda c=many: _judged(c))  # type: ignore[misc]
         if size <= 100_000:
             history = History.of(ops_of(columns))
-            with uncollected():
+            with suspend_collection():
                 yield _timed("from a history", size, lambda h=history: str(check(h)))  # type: ignore[misc]
         if journal:
             yield from _from_disk(columns)
@@ -316,7 +316,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     yield _timed("8,000 stale reads", 20_000, lambda: _judged(part))
 
 
-def recorded(manifest: Path) -> Iterator[Measured]:
+def measure_recorded(manifest: Path) -> Iterator[Measured]:
     """Measure the mean time to check recorded histories of databases; parsing is not timed.
 
     ``manifest`` is a JSON list of files, each with its ``hearsay check`` arguments and expected
@@ -331,7 +331,7 @@ def recorded(manifest: Path) -> Iterator[Measured]:
     for warm in (False, True):
         seconds: dict[str, list[float]] = {}
         for model, expected, history in histories:
-            with uncollected():
+            with suspend_collection():
                 before = time.process_time()
                 verdict = check(history, workload="wr", models=[model])
                 seconds.setdefault(expected, []).append(time.process_time() - before)
@@ -358,7 +358,7 @@ def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
         journal_seconds = 0.0
         for path, what in ((journal, "a journal"), (edn, "Jepsen's EDN")):
             name = f"{what} of {path.stat().st_size / 1e6:,.0f} MB"
-            with uncollected():
+            with suspend_collection():
                 read = _timed(f"only read {name}", len(columns.index), lambda p=path: _read(p))  # type: ignore[misc]
                 journal_seconds = journal_seconds or read.seconds
                 ratio = read.seconds / journal_seconds
@@ -411,7 +411,7 @@ def main() -> None:
     chosen = parser.parse_args()
     table = Table("histories" if chosen.recorded else "transactions", *_COLUMNS)
     for row in (
-        recorded(chosen.recorded)
+        measure_recorded(chosen.recorded)
         if chosen.recorded
         else measure(chosen.largest, journal=chosen.journal)
     ):

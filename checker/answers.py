@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, concluded
+from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Ok, Read, Txn, function_of
 from hearsay.histories.history import History
 
@@ -39,7 +39,7 @@ def check_answers(history: History) -> Verdict:
         )
     if problems:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))
-    return concluded(
+    return conclude(
         (),
         Observations(
             used=len(answered), what="kind of call" if len(answered) == 1 else "kinds of calls"

@@ -13,7 +13,7 @@ from math import inf
 from typing import Final
 
 from hearsay.checker.raft.life import Steps, cluster_life, value_at
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.fault_effects import Effect, kinds_that
 from hearsay.histories.cluster.trace import (
@@ -130,7 +130,7 @@ def check_availability(
     ]
     observed = Observations(used=len(leaderships), what="leaderships")
     calm = sum(span.calm for span in peace.spans)
-    return concluded(found, observed, f"{calm} periods judged")
+    return conclude(found, observed, f"{calm} periods judged")
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +172,7 @@ class _Peace:
         spans = self.spans[max(first, 0) : last]
         return spans if all(span.calm for span in spans) else None
 
-    def undisturbed(self, since: float, until: float) -> frozenset[str]:
+    def undisturbed_nodes(self, since: float, until: float) -> frozenset[str]:
         """Return the nodes that were available throughout [since, until].
 
         The set is empty if they are not a majority, or if the interval cannot be judged: it extends
@@ -338,7 +338,11 @@ def _leaderless(
     for span in peace.spans:
         by = span.since + patience.elect
         # A fault that begins exactly at the end of the period does not disturb it.
-        rest = peace.undisturbed(span.since, by - 1) if by <= min(span.until, peace.end) else None
+        rest = (
+            peace.undisturbed_nodes(span.since, by - 1)
+            if by <= min(span.until, peace.end)
+            else None
+        )
         if not rest:
             continue
         # It is enough that one of these nodes led at some time in the second half of the period.
@@ -363,7 +367,7 @@ def _needless(
     for led in leaderships:
         if peace.transfers:
             return  # Transfers are journaled only afterwards, so any step-down may be due to one.
-        if led.ended and led.node in peace.undisturbed(led.until - patience.elect, led.until):
+        if led.ended and led.node in peace.undisturbed_nodes(led.until - patience.elect, led.until):
             begun = [
                 (point.value, point.at, node)
                 for node in sorted(terms)
@@ -415,7 +419,7 @@ def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
         (until, until - since, life.node)
         for life in lives
         for since, until in life.waits
-        if life.node in peace.undisturbed(since, until)
+        if life.node in peace.undisturbed_nodes(since, until)
     )
     waits = sorted(length for _, length, _ in ended)
     if len(waits) >= WAITS_MIN and waits[-1] - waits[0] <= waits[0] // 100:
@@ -440,7 +444,7 @@ def _unprepared(
     won = {led.term for led in leaderships}
     for life in lives:
         for at, term in life.asked:
-            rest = peace.undisturbed(at - patience.elect, at + patience.abdicate)
+            rest = peace.undisturbed_nodes(at - patience.elect, at + patience.abdicate)
             if not peace.transfers or life.node not in rest or term in won:
                 continue
             before = [led for led in leaderships if led.since <= at and led.term < term]
@@ -479,7 +483,7 @@ def _stalled(
             by = at + patience.commit
             if term != led.term or by > led.until:
                 continue
-            rest = peace.undisturbed(at - patience.commit, by)
+            rest = peace.undisturbed_nodes(at - patience.commit, by)
             if led.node not in rest:
                 continue
             if life.committed_at(index) > by:
@@ -495,7 +499,7 @@ def _stalled(
                 break
             behind = [
                 node
-                for node in sorted(peace.undisturbed(0, by))
+                for node in sorted(peace.undisturbed_nodes(0, by))
                 if lives[node].committed_at(index) > by
             ]
             if behind:

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from hearsay.checker.verdict import Anomaly, Invalid, Observations, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Invalid, Observations, Verdict, conclude
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
@@ -45,7 +45,7 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
                 case _:
                     pass
     observed = Observations(used=appended, what="entries appended by leaders")
-    return concluded((), observed, f"longest uncommitted backlog: {most}; limit: {entries_max}")
+    return conclude((), observed, f"longest uncommitted backlog: {most}; limit: {entries_max}")
 
 
 def _anomaly(node: str, event: Appended, held: int, entries_max: int) -> Anomaly:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, concluded
+from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
 
 REASONS_MAX = 3
@@ -34,11 +34,11 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     if not proven:
         why = [*vain, *doubtful]
         more = [f"and {len(why) - REASONS_MAX:,} more"] if len(why) > REASONS_MAX else []
-        told = "; ".join([*why[:REASONS_MAX], *more]) or "no fault was planned"
-        detail = f"no fault is known to have taken effect: {told}"
+        reasons = "; ".join([*why[:REASONS_MAX], *more]) or "no fault was planned"
+        detail = f"no fault is known to have taken effect: {reasons}"
         return Inconclusive(Cause.NOTHING_TO_CHECK, detail)
     left_out = (("without effect", len(vain)), ("with unknown effect", len(doubtful)))
-    return concluded((), Observations(used=proven, what="faults took effect", left_out=left_out))
+    return conclude((), Observations(used=proven, what="faults took effect", left_out=left_out))
 
 
 def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from hearsay.checker.base import Budget, Checker, Inconsistent, Model, State
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed
+from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, replace_fields
 
 
 def check_from_initial_state(checker: Checker, history: History, budget: Budget) -> Verdict:
@@ -60,13 +60,13 @@ def with_initial_calls(history: History) -> History:
         return history
     process, start = ProcessId(max((op.process for op in history.ops), default=-1) + 1), Nanos(0)
     first = [
-        Op(index=at, process=process, call=call, outcome=told, invoked=start, completed=start)
-        for at, (call, told) in enumerate(history.initial.calls)
+        Op(index=at, process=process, call=call, outcome=answer, invoked=start, completed=start)
+        for at, (call, answer) in enumerate(history.initial.calls)
     ]
     # Intervals that touch are concurrent, so the history's ops must begin after ``start``.
     later = int(any(op.invoked == start for op in history.ops[:1]))
     rest = (
-        changed(
+        replace_fields(
             op,
             index=len(first) + op.index,
             invoked=op.invoked + later,

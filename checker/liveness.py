@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
@@ -22,7 +22,7 @@ SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive
 SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
 """The kinds of fault that never destroy durable data."""
 
-ELECTIONS_TOLD: Final = 3
+ELECTIONS_SHOWN: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
 
 
@@ -82,7 +82,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             Cause.INCOMPLETE_EVIDENCE, "the run ended before the cluster could settle"
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
-    return concluded(anomalies, observed, settled[-1].detail if settled else "")
+    return conclude(anomalies, observed, settled[-1].detail if settled else "")
 
 
 def _last_words(death: NodeDied) -> str:
@@ -156,7 +156,7 @@ def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
                     votes.setdefault(term, []).append(f"{node} for {candidate}")
                 case _:
                     pass
-    for term in sorted(candidates.keys() | winners.keys())[-ELECTIONS_TOLD:]:
+    for term in sorted(candidates.keys() | winners.keys())[-ELECTIONS_SHOWN:]:
         names = ", ".join(candidates.get(term, ["nobody"]))
         voted = ", ".join(votes.get(term, ["nobody"]))
         won = f"{winners[term]} won" if term in winners else "nobody won"

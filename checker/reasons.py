@@ -27,10 +27,10 @@ class Reason:
 
 def reasons_of(history: History) -> tuple[Reason, ...]:
     """Return why calls of ``history`` failed or have an unknown outcome, most frequent first."""
-    return grouped(_told(history))
+    return group_reasons(_reasons_in(history))
 
 
-def grouped(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
+def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
     """Merge reasons that differ only in numbers and addresses, which are then shown as "…".
 
     The most frequent come first.
@@ -48,7 +48,7 @@ def grouped(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
     return tuple(sorted(groups.values(), key=lambda reason: -reason.count))
 
 
-def _told(history: History) -> Iterator[Reason]:
+def _reasons_in(history: History) -> Iterator[Reason]:
     for op in history.ops:
         match op.outcome:
             case Failed(reason=text):

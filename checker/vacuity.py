@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget, answers_in
-from hearsay.checker.verdict import Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.history import History
 
 
@@ -41,4 +41,4 @@ class VacuityChecker:
                     f"only {number:,} {what} (of {len(history.ops):,} called); "
                     f"at least {least:,} are needed",
                 )
-        return concluded((), answers_in(history), f"up to {concurrency} concurrent operations")
+        return conclude((), answers_in(history), f"up to {concurrency} concurrent operations")

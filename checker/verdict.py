@@ -111,7 +111,7 @@ class Valid:
     """The verdict that something was observed, and that nothing is wrong with it.
 
     ``note`` says what was observed ("4,203 reads; left out: 2 reads without an answer").
-    Checkers create this verdict with the function ``concluded``.
+    Checkers create this verdict with the function ``conclude``.
     """
 
     observed: Observations
@@ -153,7 +153,7 @@ SHOWN_MAX: Final = 10
 """An invalid verdict carries at most this many anomalies of each kind."""
 
 
-def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") -> Verdict:
+def conclude(found: Sequence[Anomaly], observed: Observations, note: str = "") -> Verdict:
     """Return the verdict of a checker that has looked at everything.
 
     It is invalid if there is an anomaly, inconclusive if no answer was used, and valid otherwise.

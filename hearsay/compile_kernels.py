@@ -13,7 +13,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.near_linear.choose import dispatch
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.transactions.checker import WORKLOADS, TransactionChecker
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
 from hearsay.checker.verdict import Invalid, Valid
@@ -58,7 +58,7 @@ def compile_kernels() -> int:
         name = path.parent.name
         initial = INITIAL.get(name)
         model = MODELS[name](initial)
-        history = read_history(path, FORMS[name]).history
+        history = read_history(path, CODECS[name]).history
         for part in history.by_key().values():
             answer = dispatch(part.columns(), name, initial)
             if isinstance(answer, Linearizable):

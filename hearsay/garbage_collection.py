@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def uncollected() -> Iterator[None]:
+def suspend_collection() -> Iterator[None]:
     """Suspend cyclic garbage collection inside this context.
 
     Histories hold no cycles, yet scanning millions of operations for cycles takes a third of the

@@ -60,19 +60,21 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> LiveRuns:
     from hearsay.testing import LiveRuns  # noqa: PLC0415  Few sessions need it.
 
     scratch = tmp_path / "hearsay"
-    return LiveRuns(_options(request), _store(request), scratch, _told(request), request.module)
+    return LiveRuns(
+        _options(request), _store(request), scratch, _explanations(request), request.module
+    )
 
 
 @pytest.fixture
 def hearsay_simulated(request: pytest.FixtureRequest) -> SimulatedRuns:
     """Return a function that simulates a run and fails the test unless the run is valid.
 
-    It simulates Hearsay's own cluster, and is called like ``hearsay_live``.  Options that are not
+    It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
     given are drawn from the seed.
     """
     from hearsay.testing import SimulatedRuns  # noqa: PLC0415  Few sessions need it.
 
-    return SimulatedRuns(_options(request), _store(request), _told(request))
+    return SimulatedRuns(_options(request), _store(request), _explanations(request))
 
 
 @pytest.fixture
@@ -84,7 +86,7 @@ def hearsay_check(request: pytest.FixtureRequest) -> CheckedHistory:
     """
     from hearsay.testing import CheckedHistory  # noqa: PLC0415  Few sessions need it.
 
-    return CheckedHistory(_told(request))
+    return CheckedHistory(_explanations(request))
 
 
 @pytest.hookimpl(wrapper=True)
@@ -120,6 +122,6 @@ def _store(request: pytest.FixtureRequest) -> Path:
     return request.config.rootpath / chosen
 
 
-def _told(request: pytest.FixtureRequest) -> list[str]:
-    told: list[str] = request.node.stash.setdefault(EXPLANATIONS, [])
-    return told
+def _explanations(request: pytest.FixtureRequest) -> list[str]:
+    explanations: list[str] = request.node.stash.setdefault(EXPLANATIONS, [])
+    return explanations

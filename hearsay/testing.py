@@ -21,11 +21,11 @@ from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.read import opening_of, read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
-from hearsay.judged_run import JudgedRun, judged_live, judged_simulated
+from hearsay.judging.check_spec import CheckOptions, CheckSpec, check_spec_of
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions, Question, question_of
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.lab.simulated.run import simulate
+from hearsay.run_and_judge import JudgedRun, run_and_judge_live, run_and_judge_simulated
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import sentence
@@ -54,7 +54,7 @@ class LiveRuns:
         defaults: Options that apply unless a call overrides them.
         store: Directory to which runs that are not valid are moved.
         scratch: Directory in which runs are made; valid ones stay there.
-        told: Collects an explanation of each run that is not valid.
+        explanations: Collects an explanation of each run that is not valid.
         module: The module of the test.  It is searched for the variable that holds the user's
             system, so that the command to repeat a run can refer to that variable.
     """
@@ -62,7 +62,7 @@ class LiveRuns:
     defaults: Mapping[str, Any]
     store: Path
     scratch: Path
-    told: list[str] = field(repr=False)
+    explanations: list[str] = field(repr=False)
     module: ModuleType
 
     def __call__(self, **options: Any) -> JudgedRun:
@@ -82,33 +82,33 @@ class LiveRuns:
         place = None if system is None else _place_of(system, self.module)
         loaded = system if isinstance(system, System) else None
         given = read_options(with_defaults({**typed, "system": place}, loaded))
-        config = live_options(given.pop("seed", SEED), given)
-        judged = judged_live(
+        run_options = live_options(given.pop("seed", SEED), given)
+        judged = run_and_judge_live(
             RunStore(self.scratch),
-            config,
+            run_options,
             check_seconds=CHECK_SECONDS,
             system=loaded,
         )
         if not isinstance(judged.verdict, Valid) and judged.run is not None:
             judged = replace(judged, run=RunStore(self.store).adopt(judged.run))
-        return _told_of(judged, self.told)
+        return _explain_unless_valid(judged, self.explanations)
 
 
 @dataclass(frozen=True, slots=True)
 class SimulatedRuns:
-    """Simulates Hearsay's own cluster in virtual time and judges the runs.
+    """Simulates the built-in cluster in virtual time and judges the runs.
 
     Call it with the options of ``hearsay simulate`` as keyword arguments.
 
     Attributes:
         defaults: Options that apply unless a call overrides them.
         store: Directory for the runs that are not valid.
-        told: Collects an explanation of each run that is not valid.
+        explanations: Collects an explanation of each run that is not valid.
     """
 
     defaults: Mapping[str, Any]
     store: Path
-    told: list[str] = field(repr=False)
+    explanations: list[str] = field(repr=False)
 
     def __call__(self, **options: Any) -> JudgedRun:
         """Simulate one run and return it; raise ``NotValid`` unless it is valid."""
@@ -123,20 +123,20 @@ class SimulatedRuns:
         """
         given = read_options({**self.defaults, **options})
         task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
-        judged = judged_simulated(
+        judged = run_and_judge_simulated(
             RunStore(self.store),
             simulate(task.plan()),
             task.command(),
             check_seconds=CHECK_SECONDS,
         )
-        return _told_of(judged, self.told)
+        return _explain_unless_valid(judged, self.explanations)
 
 
 @dataclass(frozen=True, slots=True)
 class CheckedHistory:
-    """A callable that checks histories.  The list ``told`` collects a report of each failure."""
+    """A callable that checks histories.  ``explanations`` collects a report of each failure."""
 
-    told: list[str] = field(repr=False)
+    explanations: list[str] = field(repr=False)
 
     def __call__(
         self,
@@ -166,13 +166,13 @@ class CheckedHistory:
             workload=workload,
             consistency_models=() if consistency_model is None else (consistency_model,),
         )
-        question = question_of(asked, _opening(history))
-        read = question.begun(_history(history, question))
+        spec = check_spec_of(asked, _opening(history))
+        read = spec.add_initial_state(_history(history, spec))
         budget = Budget(deadline=deadline_after(CHECK_SECONDS))
-        verdicts = {each.name: judge(each, read, budget) for each in question.checkers}
+        verdicts = {each.name: judge(each, read, budget) for each in spec.checkers}
         verdict = combine(verdicts.values())
         if not isinstance(verdict, Valid):
-            self.told.append("\n".join(_explanation(verdicts, read)))
+            self.explanations.append("\n".join(_explanation(verdicts, read)))
             raise NotValid(sentence(verdict))
         return verdict
 
@@ -192,7 +192,7 @@ def check(
     try:
         return checker(history, model=model, workload=workload, consistency_model=consistency_model)
     except NotValid:
-        raise NotValid(*checker.told) from None
+        raise NotValid(*checker.explanations) from None
 
 
 def _place_of(system: System | str, module: ModuleType) -> str:
@@ -205,14 +205,14 @@ def _place_of(system: System | str, module: ModuleType) -> str:
     return f"{module.__file__}:{next(named, f'a nameless {type(system).__name__}')}"
 
 
-def _told_of(judged: JudgedRun, told: list[str]) -> JudgedRun:
-    """Return the run unchanged; if it is not valid, append the reasons to the list ``told``."""
+def _explain_unless_valid(judged: JudgedRun, explanations: list[str]) -> JudgedRun:
+    """Return the run unchanged; if it is not valid, append the reasons to ``explanations``."""
     if not isinstance(judged.verdict, Valid):
         lines = _explanation(judged.verdicts, judged.history)
         lines += [f"warning: {warning}" for warning in judged.warnings]
         if judged.run is not None:
             lines += [f"report  {judged.run.report}", f"run     {judged.run.path}"]
-        told.append("\n".join((*lines, f"repeat  {judged.command}")))
+        explanations.append("\n".join((*lines, f"repeat  {judged.command}")))
     return judged
 
 
@@ -235,11 +235,11 @@ def _opening(history: Path | str | History | Iterable[Op]) -> Opened | None:
     return opening_of(Path(history)) if isinstance(history, Path | str) else Opened()
 
 
-def _history(history: Path | str | History | Iterable[Op], question: Question) -> History:
+def _history(history: Path | str | History | Iterable[Op], spec: CheckSpec) -> History:
     match history:
         case History():
             return history
         case Path() | str():
-            return read_history(Path(history), question.form).history
+            return read_history(Path(history), spec.codec).history
         case _:
             return History.of(history)

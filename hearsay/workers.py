@@ -26,16 +26,16 @@ def spread(
 ) -> Generator[tuple[Item, Result], None, None]:
     """Apply ``work`` to ``items`` in ``jobs`` processes; yield (item, result) as each finishes.
 
-    Closing the iterator kills the processes.  Raises the same errors as ``Crew.spread``.
+    Closing the iterator kills the processes.  Raises the same errors as ``Pool.spread``.
     """
-    with Crew(work, jobs) as crew:
-        yield from crew.spread(items)
+    with Pool(work, jobs) as pool:
+        yield from pool.spread(items)
 
 
-class Crew(Generic[Item, Result]):
+class Pool(Generic[Item, Result]):
     """A pool of ``jobs`` worker processes that apply the same function to items.
 
-    The workers are killed when the ``with`` block ends or the calling process dies. A crew with
+    The workers are killed when the ``with`` block ends or the calling process dies. A pool with
     ``jobs=1`` works in the calling process, unless it is given a callback for dead workers.
     """
 
@@ -129,16 +129,16 @@ class _Worker(Generic[Item, Result]):
     def __init__(self, work: Callable[[Item], Result], seconds_max: float) -> None:
         # A forked process has all modules and compiled kernels of this one from the start.
         context = multiprocessing.get_context("fork")
-        self.connection, theirs = context.Pipe()
+        self.connection, child_end = context.Pipe()
         self.item: Item | None = None
         self.busy = self.ended = False
         self._seconds_max = seconds_max
         self._too_late: Callable[[], bool] = lambda: False
         self._process = context.Process(
-            target=_serve, args=(work, theirs, os.getpid()), daemon=True
+            target=_serve, args=(work, child_end, os.getpid()), daemon=True
         )
         self._process.start()
-        theirs.close()
+        child_end.close()
 
     def end_if_overdue(self) -> None:
         """Kill this worker if it is overdue.  ``result()`` will then raise ``WorkerEnded``."""

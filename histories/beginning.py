@@ -175,9 +175,9 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
     for _, ended, op in sorted(moments, key=lambda moment: moment[:2]):
         for call, answer in steps_of(op):
             if ended:
-                seen.answered(op.index, call, answer)
+                seen.record_answer(op.index, call, answer)
             else:
-                seen.called(op.index, call)
+                seen.record_call(op.index, call)
     return {key: value for key, value in seen.contents.items() if value not in (None, ())}
 
 
@@ -246,7 +246,7 @@ class _Seen:
     sums: dict[str, _Sum] = field(default_factory=dict)
     certain: dict[tuple[int, str], int] = field(default_factory=dict)
 
-    def called(self, op: int, call: Call | Micro) -> None:
+    def record_call(self, op: int, call: Call | Micro) -> None:
         """Record an invocation, so that a value it writes is not mistaken for an initial value."""
         match call:
             case Write(value=value) | CompareAndSet(replacement=value):
@@ -267,7 +267,7 @@ class _Seen:
             case _:
                 pass
 
-    def answered(self, op: int, call: Call | Micro, answer: Value) -> None:
+    def record_answer(self, op: int, call: Call | Micro, answer: Value) -> None:
         """Record what an answer reveals about the initial value of its object.
 
         For example, a read of a value that no call has written yet reveals that value. Usually only

@@ -14,7 +14,7 @@ def has_ending(history: History) -> bool:
     return history.last_reads_from > 0 or any(op.final for op in history.ops)
 
 
-def final_reads(reads: Iterable[Op], history: History, *, is_told: bool) -> list[Op]:
+def final_reads(reads: Iterable[Op], history: History, *, is_ending_known: bool) -> list[Op]:
     """Return the final ones among the answered ``reads`` of one key, given in order of invocation.
 
     In a run, that is each node's last read since ``History.last_reads_from``. In a file, it is
@@ -22,9 +22,9 @@ def final_reads(reads: Iterable[Op], history: History, *, is_told: bool) -> list
     invoked last, as in Jepsen.
 
     Args:
-        is_told: The result of ``has_ending`` for the whole history.
+        is_ending_known: The result of ``has_ending`` for the whole history.
     """
-    if not is_told:
+    if not is_ending_known:
         return list(reads)[-1:]
     if not history.last_reads_from:
         return [op for op in reads if op.final]
@@ -40,7 +40,7 @@ def final_indices(history: History) -> frozenset[int]:
     for op in history.ops:
         for key, _ in values_read(op):
             reads.setdefault(key, []).append(op)
-    finals = (final_reads(of_key, history, is_told=True) for of_key in reads.values())
+    finals = (final_reads(of_key, history, is_ending_known=True) for of_key in reads.values())
     return frozenset(op.index for of_key in finals for op in of_key)
 
 

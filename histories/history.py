@@ -24,7 +24,14 @@ from hearsay.histories.call import (
     observes,
 )
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed, first_of_each_function
+from hearsay.histories.op import (
+    FOREVER,
+    Nanos,
+    Op,
+    ProcessId,
+    first_of_each_function,
+    replace_fields,
+)
 from hearsay.histories.time_units import guess_unit, in_nanoseconds
 
 if TYPE_CHECKING:
@@ -208,7 +215,7 @@ def _with_whole_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
     times = [time for op in ops for time in (op.invoked, op.completed) if time < FOREVER]
     whole = dict(zip(times, in_nanoseconds(times, guess_unit(times) or "s"), strict=True))
     return tuple(
-        changed(op, invoked=whole[op.invoked], completed=whole.get(op.completed, FOREVER))
+        replace_fields(op, invoked=whole[op.invoked], completed=whole.get(op.completed, FOREVER))
         for op in ops
     )
 

@@ -56,7 +56,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, SECOND, Nanos, Op, ProcessId, changed
+from hearsay.histories.op import FOREVER, SECOND, Nanos, Op, ProcessId, replace_fields
 from hearsay.histories.values import same
 
 Clock: TypeAlias = Callable[[Nanos], str]
@@ -236,7 +236,7 @@ def parse_history(text: str) -> History:
             lines.append((number, _parse_op(content, number)))
     lines.sort(key=lambda line: line[1].invoked)
     try:
-        return History.of(changed(op, index=index) for index, (_, op) in enumerate(lines))
+        return History.of(replace_fields(op, index=index) for index, (_, op) in enumerate(lines))
     except MalformedHistory as error:
         at = None if error.op is None else lines[error.op][0]
         raise MalformedHistory(error.problem, line=at, field=error.field) from error

@@ -69,7 +69,7 @@ def precedes(earlier: Op, later: Op) -> bool:
     return earlier.completed < later.invoked
 
 
-def changed(op: Op, **fields: Any) -> Op:
+def replace_fields(op: Op, **fields: Any) -> Op:
     """Return a copy of ``op`` with these fields replaced, without checking its invariants."""
     return replace(op, **fields)
 

@@ -192,8 +192,8 @@ class _Object:
             asks = [each for each in mine if each.is_ok and not isinstance(each.call, Add)]
             if any(isinstance(each.call, Remove) for each in mine):
                 asks += [each._replace(answer=name in names) for each, names in reads]
-                told = [each for each in asks if each.answer != UNTOLD]
-                early = self._early(told, [*asks, *adds])
+                answers = [each for each in asks if each.answer != UNTOLD]
+                early = self._early(answers, [*asks, *adds])
                 return list(dict.fromkeys(each.answer is True for each in early)) or [False]
             shown = [each.op.completed for each in asks if each.answer]
             seen = min([*shown, first_read.get(name, FOREVER)])
@@ -212,8 +212,8 @@ class _Object:
 
         If the counter only ``converges``, only its last final read can be relied on.
         """
-        told = [(each.op, each.answer or 0) for each in self._of(Read) if each.is_ok]
-        sums = [(op, answer) for op, answer in told if type(answer) is int]
+        answers = [(each.op, each.answer or 0) for each in self._of(Read) if each.is_ok]
+        sums = [(op, answer) for op, answer in answers if type(answer) is int]
         if not converges:
             sums += [(op, answer) for op, _, answer in self._of(Increment) if type(answer) is int]
         if not sums:

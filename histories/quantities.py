@@ -13,12 +13,12 @@ _PLURAL_ENDING: Final = re.compile(r"(ies|(?<=o)es|s)\b")
 _SINGULAR_CLAUSES: Final = {" that are ": " that is ", " that were ": " that was "}
 
 
-def listed(names: Sequence[str]) -> str:
+def join_names(names: Sequence[str]) -> str:
     """Return ``x``, ``x and y`` or ``x, y and z``."""
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
-def counted(number: int, noun: str) -> str:
+def format_count(number: int, noun: str) -> str:
     """Return a number with its noun: "1 fault", "3,000 keys", "2 anomalies"."""
     if number == 1:
         return f"1 {noun}"

@@ -37,13 +37,13 @@ from hearsay.nemesis.faults.membership import (
 )
 from hearsay.nemesis.faults.network import (
     CUT,
-    BadWeather,
     Bridge,
     FlappingPrimary,
     Halves,
     Impair,
     Isolate,
     LeaderSide,
+    LossyLinks,
     MajoritiesRing,
     NetworkFault,
     NonTransitive,
@@ -59,7 +59,6 @@ from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, ProcessFault, T
 from hearsay.system_under_test.conditions import name_of
 
 __all__ = [
-    "BadWeather",
     "Bridge",
     "BumpClock",
     "CrashAt",
@@ -77,6 +76,7 @@ __all__ = [
     "LeaderSide",
     "LoseDisk",
     "LosePower",
+    "LossyLinks",
     "MajoritiesRing",
     "NonTransitive",
     "OneWay",

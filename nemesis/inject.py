@@ -185,7 +185,7 @@ def check_supported(faults: Iterable[Fault], system: SystemUnderTest) -> None:
                     f" {type(system).__name__} does not"
                 )
         capable: Any = system
-        if isinstance(fault, LinkFault) and (why := fault.unsuited(capable)) is not None:
+        if isinstance(fault, LinkFault) and (why := fault.why_unsuited(capable)) is not None:
             raise UnsupportedFault(f"{kind_of(fault)}: {why}")
 
 

@@ -15,7 +15,6 @@ from typing import Final, TypeAlias, get_args
 
 from hearsay.nemesis.errors import ImpossiblePlan, UnknownFault
 from hearsay.nemesis.fault import (
-    BadWeather,
     Bridge,
     BumpClock,
     CrashAt,
@@ -33,6 +32,7 @@ from hearsay.nemesis.fault import (
     LeaderSide,
     LoseDisk,
     LosePower,
+    LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
@@ -66,15 +66,15 @@ from hearsay.nemesis.target import (
     minority_size,
 )
 from hearsay.system_under_test.conditions import (
-    MEDDLED_CALLS,
+    RPC_FAULT_PHRASES,
     CallCondition,
     Condition,
     Crowded,
     Distribution,
     HalfOpen,
-    Meddled,
-    Meddling,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
@@ -209,11 +209,11 @@ _SLOW: Final = (
     SlowLinks(All(), Nanos(20 * MS), Nanos(20 * MS)),
 )
 _RESET: Final = (ResetConnections(Leader()), ResetConnections(All()))
-_WEATHER: Final = (
-    BadWeather(All(), loss=0.1, duplication=0.1, straggling=0.1),
-    BadWeather(Leader(), loss=0.3),
-    BadWeather(AnyNode(), straggling=0.5),
-    BadWeather(All(), duplication=0.5),
+_LOSSY: Final = (
+    LossyLinks(All(), loss=0.1, duplication=0.1, straggling=0.1),
+    LossyLinks(Leader(), loss=0.3),
+    LossyLinks(AnyNode(), straggling=0.5),
+    LossyLinks(All(), duplication=0.5),
 )
 
 
@@ -228,19 +228,19 @@ _LATE_ENDS: Final = tuple(
 """The faults of the kind "slow-close": kill a node, and let its peers see the disconnect late."""
 
 
-_GOSSIP: Final = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
-_PULLS: Final = Meddled(
-    Meddling.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
+_GOSSIP: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
+_PULLS: Final = RpcFault(
+    RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
 )
 _CRAWL: Final = Slow(Nanos(300 * MS), Nanos(200 * MS), Distribution.PARETO)
 
 
-def _meddling(how: Meddling) -> tuple[Fault, ...]:
+def _rpc_faults(how: RpcFaultKind) -> tuple[Fault, ...]:
     return (
-        Impair(Leader(), Meddled(how, probability=0.5)),
-        Impair(All(), Meddled(how, probability=0.1)),
-        Impair(AnyNode(), Meddled(how, methods=("PullEntriesRPC", "PutEntriesRPC"))),
-        Impair(Follower(), Meddled(how, methods=("HeartbeatRPC", "RequestVoteRPC"))),
+        Impair(Leader(), RpcFault(how, probability=0.5)),
+        Impair(All(), RpcFault(how, probability=0.1)),
+        Impair(AnyNode(), RpcFault(how, methods=("PullEntriesRPC", "PutEntriesRPC"))),
+        Impair(Follower(), RpcFault(how, methods=("HeartbeatRPC", "RequestVoteRPC"))),
     )
 
 
@@ -390,7 +390,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         _membership_changes,
         nodes_min=2,
     ),
-    "weather": FaultKind("messages are lost, repeated and reordered", _always(*_WEATHER)),
+    "lossy": FaultKind("messages are lost, repeated and reordered", _always(*_LOSSY)),
     "clock": FaultKind(
         "clocks are set forward or back, or run far too fast or slow",
         _always(*_CLOCK),
@@ -502,8 +502,8 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         nodes_min=2,
     ),
     **{
-        how.value: FaultKind(f"single calls {MEDDLED_CALLS[how]}", _always(*_meddling(how)))
-        for how in Meddling
+        how.value: FaultKind(f"single calls {RPC_FAULT_PHRASES[how]}", _always(*_rpc_faults(how)))
+        for how in RpcFaultKind
     },
 }
 KINDS: Final = tuple(FAULT_KINDS)
@@ -514,10 +514,10 @@ ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
 """The fault kinds that work on any system, because Unix signals and proxies are all they need."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
 """The fault kinds that act on clocks.  They work on any system that libfaketime can control."""
-ANY_LINES: Final = ("weather",)
+ANY_LINES: Final = ("lossy",)
 """The fault kinds that work on any system whose nodes send one message per line of text.
 
-"weather" loses, repeats and reorders single messages, so a proxy must know where each one ends.
+"lossy" loses, repeats and reorders single messages, so a proxy must know where each one ends.
 """
 ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
 """The fault kinds that act on a node's files.  They work only on nodes that Hearsay starts."""

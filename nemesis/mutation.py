@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.schedule import Schedule, Timed, arranged
+from hearsay.nemesis.schedule import Schedule, Timed, arrange
 from hearsay.nemesis.target import AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 
@@ -42,9 +42,9 @@ def mutate(
     if not healed_ns:
         return schedule
     if not steps:
-        return arranged(others, healed_ns)
+        return arrange(others, healed_ns)
     change = rng.choice(_CHANGES)
-    return arranged(change(rng, steps, others, nodes, healed_ns), healed_ns)
+    return arrange(change(rng, steps, others, nodes, healed_ns), healed_ns)
 
 
 def _moved(

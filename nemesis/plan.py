@@ -83,7 +83,9 @@ def plan(
     if at_once < 1:
         raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
     pace = pace or Pace()
-    variants = [variants_of(kind, nodes) for kind in sorted(frozenset(kinds))]
+    # "lossy" keeps the last place that its former name gave it, so that seeds keep their schedules.
+    ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind))
+    variants = [variants_of(kind, nodes) for kind in ordered]
     steps: list[Timed] = []
     for _ in range(at_once if variants else 0):
         decks = [_dealt(rng, known, leader_first=leader_first) for known in variants]

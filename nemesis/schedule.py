@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hearsay.histories.cluster.fault_effects import rename_former_kinds
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
@@ -92,7 +93,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
         return "\n".join(_line(step) for step in self.steps)
 
 
-def arranged(steps: Iterable[Timed], healed_ns: int) -> Schedule:
+def arrange(steps: Iterable[Timed], healed_ns: int) -> Schedule:
     """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
 
     A fault that would last beyond ``healed_ns`` is cut short; one that would begin at or after that
@@ -129,7 +130,7 @@ def decode(text: bytes) -> Schedule:
             raise MalformedSchedule(
                 f"schema_version: {version}, but this program reads only version {SCHEMA_VERSION}"
             )
-        return msgspec.json.decode(text, type=Schedule)
+        return msgspec.json.decode(rename_former_kinds(text), type=Schedule)
     except msgspec.ValidationError as error:
         # The error of our own check says more than the one that msgspec wraps it in.
         if isinstance(error.__cause__, MalformedSchedule):

@@ -12,7 +12,6 @@ from typing import Final
 from hypothesis import strategies as st
 
 from hearsay.nemesis.fault import (
-    BadWeather,
     Bridge,
     BumpClock,
     CrashAt,
@@ -29,6 +28,7 @@ from hearsay.nemesis.fault import (
     LeaderSide,
     LoseDisk,
     LosePower,
+    LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
@@ -49,7 +49,7 @@ from hearsay.nemesis.fault import (
     TransferLeadership,
 )
 from hearsay.nemesis.partition import RING_MIN
-from hearsay.nemesis.schedule import Schedule, Timed, arranged
+from hearsay.nemesis.schedule import Schedule, Timed, arrange
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -69,13 +69,13 @@ from hearsay.system_under_test.conditions import (
     Distribution,
     Flapping,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, Nanos, NodeId
@@ -98,9 +98,9 @@ def targets(nodes: Sequence[NodeId]) -> st.SearchStrategy[Target]:
 def conditions() -> st.SearchStrategy[Condition]:
     """Draw anything that can be wrong with a link."""
     names = st.sampled_from(("HeartbeatRPC", "PullEntriesRPC", "PutEntriesRPC", "ReadRPC"))
-    meddled = st.builds(
-        Meddled,
-        st.sampled_from(Meddling),
+    rpc_fault = st.builds(
+        RpcFault,
+        st.sampled_from(RpcFaultKind),
         st.lists(names, unique=True, max_size=2).map(tuple),
         PROBABILITIES,
         LATENCIES,
@@ -118,8 +118,8 @@ def conditions() -> st.SearchStrategy[Condition]:
         st.builds(SlowClose, LATENCIES),
         st.builds(Crowded, st.integers(1, 10)),
         st.builds(Flapping, LATENCIES),
-        st.builds(Weather, PROBABILITIES, PROBABILITIES, PROBABILITIES),
-        meddled,
+        st.builds(Lossy, PROBABILITIES, PROBABILITIES, PROBABILITIES),
+        rpc_fault,
     )
 
 
@@ -156,7 +156,7 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         st.builds(LosePower, target, st.booleans()),
         st.builds(CrashAt, target, st.sampled_from(Moment), st.integers(1, 30)),
         st.builds(
-            BadWeather,
+            LossyLinks,
             target,
             loss=PROBABILITIES,
             duplication=PROBABILITIES,
@@ -194,4 +194,4 @@ def schedules(
         milliseconds,
         faults(nodes),
     )
-    return arranged(draw(st.lists(timed, max_size=faults_max)), healed_ns)
+    return arrange(draw(st.lists(timed, max_size=faults_max)), healed_ns)

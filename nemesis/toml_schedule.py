@@ -102,9 +102,9 @@ class _Table:
 
     def _fault(self) -> Fault:
         given = {name: value for name, value in self._table.items() if name not in _WHEN}
-        told = _as_stored(given)
+        stored = _as_stored(given)
         try:
-            fault: Fault = msgspec.convert(told, Fault)
+            fault: Fault = msgspec.convert(stored, Fault)
         except msgspec.ValidationError as error:
             raise self._invalid(error) from error
         if isinstance(fault, HealAll):

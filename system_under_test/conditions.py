@@ -119,7 +119,7 @@ class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
         return period % self.turns == self.turn
 
 
-class Weather(Struct, frozen=True, tag_field="condition", tag="weather"):
+class Lossy(Struct, frozen=True, tag_field="condition", tag="lossy"):
     """Random loss, repetition and delay of calls, as on a bad network.
 
     Attributes:
@@ -137,7 +137,7 @@ class Weather(Struct, frozen=True, tag_field="condition", tag="weather"):
             _probability(name, getattr(self, name))
 
 
-class Meddling(Enum):
+class RpcFaultKind(Enum):
     """The ways in which a fault can affect a single call.
 
     ``DROP_REPLY``: the target executes the call, but the source never gets the answer. ``REORDER``:
@@ -153,7 +153,7 @@ class Meddling(Enum):
     FAIL = "fail"
 
 
-class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
+class RpcFault(Struct, frozen=True, tag_field="condition", tag="calls"):
     """A condition that hits single RPCs on a link, each at random.
 
     Attributes:
@@ -164,7 +164,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
         status: The gRPC status code with which ``FAIL`` answers.
     """
 
-    how: Meddling
+    how: RpcFaultKind
     methods: tuple[str, ...] = ()
     probability: float = 1.0
     latency_ns: Nanos = STRAGGLE_MAX_NS
@@ -177,7 +177,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
             raise ValueError(f"status: {self.status} is not a gRPC error code (1..16)")
 
 
-CallCondition: TypeAlias = Weather | Meddled
+CallCondition: TypeAlias = Lossy | RpcFault
 """The conditions that act on single RPCs.  They need a proxy that parses the traffic."""
 Condition: TypeAlias = (
     Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
@@ -186,7 +186,7 @@ Condition: TypeAlias = (
 
 def name_of(condition: Condition) -> str:
     """Return the condition's name as journals write it, such as "half-open" or "drop-reply"."""
-    if isinstance(condition, Meddled):
+    if isinstance(condition, RpcFault):
         return condition.how.value
     tag = condition.__struct_config__.tag
     assert isinstance(tag, str)
@@ -214,36 +214,36 @@ def describe_condition(condition: Condition) -> str:
             return f"at most {most} connection{'s' * (most != 1)}"
         case Flapping(period_ns=period_ns, turns=turns):
             return f"cut for {period_ns / 1e6:g} ms out of every {turns * period_ns / 1e6:g} ms"
-        case Weather(loss=loss, duplication=twice, straggling=late):
+        case Lossy(loss=loss, duplication=twice, straggling=late):
             shares = (("lost", loss), ("repeated", twice), ("delayed", late))
-            told = ", ".join(f"{what} ({share:.0%})" for what, share in shares if share)
-            return f"messages {told or 'unharmed'}"
-        case Meddled():
-            return _describe_meddling(condition)
+            chances = ", ".join(f"{what} ({share:.0%})" for what, share in shares if share)
+            return f"messages {chances or 'unharmed'}"
+        case RpcFault():
+            return _describe_rpc_fault(condition)
         case _:
             assert_never(condition)
 
 
-MEDDLED_CALLS: Final = {
-    Meddling.DROP_REQUEST: "never arrive",
-    Meddling.DROP_REPLY: "are executed, but not answered",
-    Meddling.DUPLICATE: "arrive twice",
-    Meddling.DELAY: "are delayed",
-    Meddling.REORDER: "are overtaken by the next call",
-    Meddling.FAIL: "fail",
+RPC_FAULT_PHRASES: Final = {
+    RpcFaultKind.DROP_REQUEST: "never arrive",
+    RpcFaultKind.DROP_REPLY: "are executed, but not answered",
+    RpcFaultKind.DUPLICATE: "arrive twice",
+    RpcFaultKind.DELAY: "are delayed",
+    RpcFaultKind.REORDER: "are overtaken by the next call",
+    RpcFaultKind.FAIL: "fail",
 }
-"""The words that describe the effect of each ``Meddling`` on calls."""
+"""The words that describe the effect of each ``RpcFaultKind`` on calls."""
 
 
-def _describe_meddling(meddled: Meddled) -> str:
-    share = "" if meddled.probability == 1 else f"{meddled.probability:.0%} of "
-    which = f"{', '.join(meddled.methods) or 'all'} calls"
+def _describe_rpc_fault(rpc_fault: RpcFault) -> str:
+    share = "" if rpc_fault.probability == 1 else f"{rpc_fault.probability:.0%} of "
+    which = f"{', '.join(rpc_fault.methods) or 'all'} calls"
     more = ""
-    if meddled.how is Meddling.DELAY:
-        more = f" by at most {meddled.latency_ns / 1e6:g} ms"
-    elif meddled.how is Meddling.FAIL:
-        more = f" with status {meddled.status}"
-    return f"{share}{which} {MEDDLED_CALLS[meddled.how]}{more}"
+    if rpc_fault.how is RpcFaultKind.DELAY:
+        more = f" by at most {rpc_fault.latency_ns / 1e6:g} ms"
+    elif rpc_fault.how is RpcFaultKind.FAIL:
+        more = f" with status {rpc_fault.status}"
+    return f"{share}{which} {RPC_FAULT_PHRASES[rpc_fault.how]}{more}"
 
 
 # --- random draws ----------------------------------------------------------------
@@ -280,14 +280,14 @@ class Fate(NamedTuple):
         lost: It never arrives.
         copies: The number of times that it arrives.
         late_ns: The time by which it is delayed.
-        how: The ``Meddling`` that hit the call, such as ``DROP_REPLY``; ``None`` if none did.
+        how: The ``RpcFaultKind`` that hit the call, such as ``DROP_REPLY``; ``None`` if none did.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 
     lost: bool = False
     copies: int = 1
     late_ns: int = 0
-    how: Meddling | None = None
+    how: RpcFaultKind | None = None
     status: int = 0
 
 
@@ -301,12 +301,12 @@ def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw
     """
     for condition in conditions:
         match condition:
-            case Weather(duplication=twice):
-                fate = _weathered(condition, draw)
+            case Lossy(duplication=twice):
+                fate = _fate_under(condition, draw)
                 if not fate.lost and draw() < twice:
                     fate = fate._replace(copies=2)
-            case Meddled():
-                fate = _meddled(condition, method, draw)
+            case RpcFault():
+                fate = _hit_by_rpc_fault(condition, method, draw)
             case _:
                 assert_never(condition)
         if fate != UNHARMED:
@@ -317,38 +317,38 @@ def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw
 def fate_of_reply(conditions: Sequence[CallCondition], draw: Draw) -> Fate:
     """Decide at random what happens to one reply on a link with these conditions."""
     for condition in conditions:
-        if isinstance(condition, Weather):
-            fate = _weathered(condition, draw)
+        if isinstance(condition, Lossy):
+            fate = _fate_under(condition, draw)
             if fate != UNHARMED:
                 return fate
     return UNHARMED
 
 
-def _weathered(weather: Weather, draw: Draw) -> Fate:
-    if draw() < weather.loss:
+def _fate_under(lossy: Lossy, draw: Draw) -> Fate:
+    if draw() < lossy.loss:
         return Fate(lost=True)
-    if draw() < weather.straggling:
+    if draw() < lossy.straggling:
         return Fate(late_ns=int(STRAGGLE_MAX_NS * draw()))
     return UNHARMED
 
 
-def _meddled(meddled: Meddled, method: str, draw: Draw) -> Fate:
-    if not concerns(meddled.methods, method):
+def _hit_by_rpc_fault(rpc_fault: RpcFault, method: str, draw: Draw) -> Fate:
+    if not concerns(rpc_fault.methods, method):
         return UNHARMED
-    if meddled.probability < 1 and draw() >= meddled.probability:
+    if rpc_fault.probability < 1 and draw() >= rpc_fault.probability:
         return UNHARMED
-    how = meddled.how
+    how = rpc_fault.how
     match how:
-        case Meddling.DROP_REQUEST:
+        case RpcFaultKind.DROP_REQUEST:
             return Fate(lost=True, how=how)
-        case Meddling.DROP_REPLY | Meddling.REORDER:
+        case RpcFaultKind.DROP_REPLY | RpcFaultKind.REORDER:
             return Fate(how=how)
-        case Meddling.DUPLICATE:
+        case RpcFaultKind.DUPLICATE:
             return Fate(copies=2, how=how)
-        case Meddling.DELAY:
-            return Fate(late_ns=int(meddled.latency_ns * draw()), how=how)
-        case Meddling.FAIL:
-            return Fate(lost=True, how=how, status=meddled.status)
+        case RpcFaultKind.DELAY:
+            return Fate(late_ns=int(rpc_fault.latency_ns * draw()), how=how)
+        case RpcFaultKind.FAIL:
+            return Fate(lost=True, how=how, status=rpc_fault.status)
         case _:
             assert_never(how)
 

@@ -20,8 +20,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Read, Transfer, Txn
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.banks import Banks
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
@@ -76,7 +76,7 @@ class Bank:
 
     options: BankOptions = BankOptions()
     name: str = "bank"
-    form: Form = Banks()
+    codec: Codec = Banks()
 
     def generator(self, rng: random.Random) -> Generator:
         return Phases((*self._opening(), Transfers(self.options, draws_from(rng))))

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from hearsay.checker.base import Checker
 from hearsay.histories.call import Call
-from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.codec import Codec
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.workloads.generators.base import Generator
 
@@ -28,8 +28,8 @@ class Workload(Protocol):
         """Return the options: a frozen dataclass whose fields are made by ``options.option``."""
 
     @property
-    def form(self) -> Form:
-        """Return the ``Form`` in which other tools, such as Jepsen, write this test's calls."""
+    def codec(self) -> Codec:
+        """Return the ``Codec`` in which other tools, such as Jepsen, write this test's calls."""
 
     def generator(self, rng: random.Random) -> Generator:
         """Return the endless generator of the main phase; all randomness comes from ``rng``.

@@ -23,8 +23,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Add, Call, Read
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.containers import Sets
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.containers import Sets
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
@@ -52,7 +52,7 @@ class Broadcast:
 
     options: BroadcastOptions = BroadcastOptions()
     name: str = "broadcast"
-    form: Form = Sets()
+    codec: Codec = Sets()
 
     def generator(self, rng: random.Random) -> Generator:
         mix = MixOptions(

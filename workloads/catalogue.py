@@ -140,7 +140,7 @@ def is_judged_by(name: str, setting: str) -> bool:
     option = next(option for option in options(name) if option.name == setting)
     values = option.words or (option.least, option.most)
     first, *others = [workload(name, {setting: value}) for value in values]
-    return any((one.form, one.checkers()) != (first.form, first.checkers()) for one in others)
+    return any((one.codec, one.checkers()) != (first.codec, first.checkers()) for one in others)
 
 
 def _named(name: str) -> Workload:

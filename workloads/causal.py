@@ -16,7 +16,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.histories.call import Write
-from hearsay.histories.formats.forms.registers import Registers
+from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.by_workload.orders import CausalReverseChecker
-from hearsay.histories.formats.forms.orders import Presence
+from hearsay.histories.formats.codecs.orders import Presence
 from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.long_fork import LongForkOptions, group_call
 

@@ -225,7 +225,7 @@ _ELEMENT: Final = "element"
 
 
 _NOT_A_LIST: Final = "which is not a list"
-"""The end of the reason that Hearsay's own cluster gives when it refuses to append to a number."""
+"""The end of the reason that the built-in cluster gives when it refuses to append to a number."""
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
@@ -234,10 +234,10 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
     if not isinstance(call, Txn):
         return Ok(values)
     answered = (step for step in call.micro if isinstance(step, Read | Send | Poll))
-    return Ok(tuple(_told(step, held) for step, held in zip(answered, values, strict=True)))
+    return Ok(tuple(_step_result(step, held) for step, held in zip(answered, values, strict=True)))
 
 
-def _told(step: Read | Send | Poll, held: core.Value) -> Value:
+def _step_result(step: Read | Send | Poll, held: core.Value) -> Value:
     """Return the result of one step of a transaction, as the history records it.
 
     The cluster only reports ``held``, the value of the step's key after the step. A ``Read``

@@ -17,7 +17,7 @@ from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.counter import Counter
 from hearsay.histories.call import Call, Increment, Read
-from hearsay.histories.formats.forms.counters import Counters
+from hearsay.histories.formats.codecs.counters import Counters
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.keyed import ConvergentOptions, Key, KeyedWorkload
 from hearsay.workloads.options import option

@@ -15,7 +15,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.forms.echoes import Echoes
+from hearsay.histories.formats.codecs.echoes import Echoes
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all

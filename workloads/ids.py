@@ -20,8 +20,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.unique_ids import UniqueIdsChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, GenerateId
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.counters import Identifiers
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.counters import Identifiers
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
@@ -42,7 +42,7 @@ class Ids:
 
     options: IdOptions = IdOptions()
     name: str = "unique-ids"
-    form: Form = Identifiers()
+    codec: Codec = Identifiers()
 
     def generator(self, rng: random.Random) -> Generator:
         del rng  # All calls are alike.

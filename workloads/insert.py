@@ -19,7 +19,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.histories.call import Append, Call, Read, Txn
-from hearsay.histories.formats.forms.transactions import LISTS
+from hearsay.histories.formats.codecs.transactions import LISTS
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 

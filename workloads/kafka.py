@@ -20,7 +20,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.histories.call import Call, Indeterminate, Ok, Poll, Send, Txn
-from hearsay.histories.formats.forms.logs import Logs
+from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.generators.base import (

@@ -27,7 +27,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.codec import Codec
 from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -238,7 +238,7 @@ class KeyedWorkload(Generic[Chosen]):
 
     Attributes:
         call: Makes the next call on a key: a ``MakeCall`` with the options as first argument.
-        objects: The form for reading and writing this workload's histories in other tools' files.
+        objects: The codec for reading and writing this workload's histories in other tools' files.
         judges: The checkers in addition to ``VacuityChecker``, or a function that chooses them by
             the options.
         around: Wraps the main generator, for example to add a release after each lock acquisition.
@@ -252,7 +252,7 @@ class KeyedWorkload(Generic[Chosen]):
     name: str
     options: Chosen
     call: Callable[[Chosen, Key, ProcessId, int], Call]
-    objects: Form
+    objects: Codec
     judges: tuple[Checker, ...] | Callable[[Chosen], tuple[Checker, ...]]
     around: Callable[[KeyedCalls], Generator] = lambda calls: calls
     last: Callable[[Iterable[Call]], Generator] | None = None
@@ -261,7 +261,7 @@ class KeyedWorkload(Generic[Chosen]):
     acknowledged_min: int = 50
 
     @property
-    def form(self) -> Form:
+    def codec(self) -> Codec:
         return self.objects
 
     def generator(self, rng: random.Random) -> Generator:

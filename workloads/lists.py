@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.lists import AppendList
 from hearsay.histories.call import Append
-from hearsay.histories.formats.forms.containers import Lists
+from hearsay.histories.formats.codecs.containers import Lists
 from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(

@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.locks import FencedMutex
 from hearsay.histories.call import Acquire, Call, Indeterminate, Ok, Release
-from hearsay.histories.formats.forms.counters import Locks
+from hearsay.histories.formats.codecs.counters import Locks
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.workloads.generators.base import (
     Completion,

@@ -23,8 +23,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Read, Txn
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.logs import RawLogs
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.logs import RawLogs
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute, Request
 from hearsay.system_under_test.gossip_raft.core.messages import ReadLog
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Raw
@@ -73,7 +73,7 @@ class LogWorkload:
 
     options: LogOptions = LogOptions()
     name: str = "log"
-    form: Form = RawLogs()
+    codec: Codec = RawLogs()
 
     def generator(self, rng: random.Random) -> Generator:
         return LogCalls(self.options, draws_from(rng))

@@ -17,7 +17,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.orders import LongForkChecker
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.forms.transactions import REGISTERS
+from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option

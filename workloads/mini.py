@@ -19,8 +19,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.transactions import REGISTERS
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
@@ -55,7 +55,7 @@ class MiniWorkload:
 
     options: MiniOptions = MiniOptions()
     name: str = "mini"
-    form: Form = REGISTERS
+    codec: Codec = REGISTERS
 
     def generator(self, rng: random.Random) -> Generator:
         keys = tuple((number, 0) for number in range(self.options.keys_active))

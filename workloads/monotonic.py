@@ -16,7 +16,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.histories.call import Increment
-from hearsay.histories.formats.forms.counters import Counters
+from hearsay.histories.formats.codecs.counters import Counters
 from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(

@@ -18,7 +18,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.store import MultiRegister
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.forms.transactions import REGISTERS
+from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option

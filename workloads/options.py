@@ -80,11 +80,11 @@ def with_settings(value: Options, settings: Mapping[str, Setting]) -> Options:
         if one.name in settings:
             attribute = one.name.replace("-", "_")
             kind = type(getattr(value, attribute))
-            changes[attribute] = kind(checked(one, settings[one.name]))
+            changes[attribute] = kind(check_setting(one, settings[one.name]))
     return replace(value, **changes)  # type: ignore[type-var]  # A dataclass, by contract.
 
 
-def checked(one: Option, setting: Setting) -> Setting:
+def check_setting(one: Option, setting: Setting) -> Setting:
     """Return ``setting``, as an integer if the option is numeric. Raises BadOption if invalid."""
     if one.words:
         if setting in one.words:
@@ -116,7 +116,7 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
             raise BadOption(name, f"unknown option; {what} has {', '.join(by_name)}")
         if name in settings:
             raise BadOption(name, "is given twice; give it once")
-        settings[name] = checked(by_name[name], value)
+        settings[name] = check_setting(by_name[name], value)
     return settings
 
 

@@ -68,15 +68,15 @@ our workload with the options given here; for one of our own, these options are 
 """
 
 
-def meant_by(name: str, *, theirs: bool) -> PeerTest:
+def meant_by(name: str, *, is_foreign: bool) -> PeerTest:
     """Return the workload and settings that the test name ``name`` stands for.
 
     Args:
         name: The name of our workload or of another tool's test. An unknown name is no error: it is
             returned as the workload, without settings.
-        theirs: True if another tool wrote the history. A name that both use, such as "set", then
-            means that tool's test instead of our workload.
+        is_foreign: True if another tool wrote the history. A name that both use, such as "set",
+            then means that tool's test instead of our workload.
     """
     peer = PEERS.get(name)
-    is_only_theirs = peer is not None and peer.workload != name
-    return peer if peer is not None and (theirs or is_only_theirs) else PeerTest(name)
+    is_only_foreign = peer is not None and peer.workload != name
+    return peer if peer is not None and (is_foreign or is_only_foreign) else PeerTest(name)

@@ -18,7 +18,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.queues import Queue
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
-from hearsay.histories.formats.forms.containers import Queues
+from hearsay.histories.formats.codecs.containers import Queues
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,

@@ -18,7 +18,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Scalar, Value
-from hearsay.histories.formats.forms.registers import Registers
+from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions

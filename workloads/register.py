@@ -19,7 +19,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Read, Write
-from hearsay.histories.formats.forms.registers import Registers
+from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions
 from hearsay.workloads.options import option

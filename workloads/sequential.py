@@ -20,8 +20,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.orders import SequentialChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.orders import Subkeys
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.orders import Subkeys
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
@@ -124,7 +124,7 @@ class Sequential:
 
     options: SequentialOptions = SequentialOptions()
     name: str = "sequential"
-    form: Form = Subkeys()
+    codec: Codec = Subkeys()
 
     def generator(self, rng: random.Random) -> Generator:
         return Trails(self.options, draws_from(rng))

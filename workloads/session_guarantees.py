@@ -17,7 +17,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
 from hearsay.histories.call import Append
-from hearsay.histories.formats.forms.containers import Lists
+from hearsay.histories.formats.codecs.containers import Lists
 from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(

@@ -19,7 +19,7 @@ from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.histories.call import Add
-from hearsay.histories.formats.forms.containers import Sets
+from hearsay.histories.formats.codecs.containers import Sets
 from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
 
 

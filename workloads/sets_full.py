@@ -16,7 +16,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.histories.call import Add
-from hearsay.histories.formats.forms.containers import Sets
+from hearsay.histories.formats.codecs.containers import Sets
 from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(

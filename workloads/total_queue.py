@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.histories.formats.forms.containers import Queues
+from hearsay.histories.formats.codecs.containers import Queues
 from hearsay.workloads.keyed import Duplicates, KeyedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.queue import QueueOptions, drain_all, queue_call

@@ -16,8 +16,8 @@ from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute, Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -94,7 +94,7 @@ class TxnWorkload:
     options: TxnOptions = TxnOptions()
 
     @property
-    def form(self) -> Form:
+    def codec(self) -> Codec:
         return LISTS if self.write is Append else REGISTERS
 
     def generator(self, rng: random.Random) -> Generator:

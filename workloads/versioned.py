@@ -16,7 +16,7 @@ from typing import Final
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.versioned import VersionedRegister
 from hearsay.histories.call import Call, Put
-from hearsay.histories.formats.forms.versions import Versions
+from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions, reads_and
 
 

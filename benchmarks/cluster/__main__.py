@@ -88,13 +88,13 @@ async def _run(directory: Path, rounds: int, limit: Limit) -> Report:
     ours = HearsayCluster(_made(directory / "hearsay"))
     systems: list[System] = [ours]
     skipped: dict[str, str] = {}
-    if pysyncobj.installed():
+    if pysyncobj.is_installed():
         for batch in (True, False):
             home = _made(directory / f"pysyncobj-{batch}")
             systems.append(PySyncObjCluster(home, batch=batch))
     else:
         skipped["pysyncobj"] = "not installed (pip install pysyncobj)"
-    if (program := etcd.installed()) is not None:
+    if (program := etcd.find_etcd()) is not None:
         systems.append(EtcdCluster(program, _made(directory / "etcd")))
     else:
         skipped["etcd"] = "not installed (apt-get install etcd-server)"

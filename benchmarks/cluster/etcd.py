@@ -22,7 +22,7 @@ WRITE_TIMEOUT_S: Final = 10.0
 _PACKAGE: Final = "etcdserverpb"
 
 
-def installed() -> str | None:
+def find_etcd() -> str | None:
     """Return the path of etcd, ``None`` if it is not installed."""
     return shutil.which("etcd")
 

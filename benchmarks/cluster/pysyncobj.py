@@ -21,7 +21,7 @@ START_TIMEOUT_S: Final = 30.0
 _LINE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
-def installed() -> bool:
+def is_installed() -> bool:
     return find_spec("pysyncobj") is not None
 
 

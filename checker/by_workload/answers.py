@@ -38,7 +38,7 @@ class Tally:
         else:
             self.used += count
 
-    def observed(self, history: History) -> Observations:
+    def count_observations(self, history: History) -> Observations:
         """Return how many observations the checker used and skipped, for its verdict.
 
         If both numbers are zero, the result lists the calls in ``history`` by outcome ("3 failed

@@ -13,12 +13,12 @@ from math import isfinite
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Seen, Tally, anomaly, snapshots
-from hearsay.checker.verdict import Anomaly, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 
 _SOURCE = "Jepsen, bank"
 
@@ -61,7 +61,7 @@ class BankChecker:
             else:
                 tally.used += observing
             found += self._wrong(whole, total)
-        return concluded(found, tally.observed(history), counted(accounts, "account"))
+        return conclude(found, tally.count_observations(history), format_count(accounts, "account"))
 
     def _wrong(
         self, seen: list[tuple[Op, Seen]], total: Fraction | int | None

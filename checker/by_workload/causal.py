@@ -21,13 +21,13 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import reads_without_origin
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Ok, Read, Value, Write, observes
 from hearsay.histories.columns import Int64s
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.histories.values import identity, same
 
 _SOURCE = "Bouajjani et al. 2017"
@@ -65,7 +65,7 @@ class CausalChecker:
         tally = Tally("reads that saw a value")
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
-        verdict = concluded(found, tally.observed(history), counted(writes, "write"))
+        verdict = conclude(found, tally.count_observations(history), format_count(writes, "write"))
         return with_losses(verdict, history)
 
 

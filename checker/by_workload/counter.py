@@ -10,7 +10,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
 from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History
@@ -40,9 +40,9 @@ class CounterChecker:
         found: list[Anomaly] = []
         tally = Tally("answered sums")
         undecided: Op | None = None
-        is_told = has_ending(history)
+        is_ending_known = has_ending(history)
         for key, part in history.by_key().items():
-            for answer in _counted(part, tally, is_told=is_told):
+            for answer in _counted(part, tally, is_ending_known=is_ending_known):
                 tally.used += observes(answer.op.call, answer.op.outcome)
                 possible = answer.is_possible(self.initial, budget.states_max)
                 if possible is None:
@@ -55,24 +55,26 @@ class CounterChecker:
                 "cannot check this answer, as the counter has too many possible sums: "
                 f"{describe_op(undecided)}",
             )
-        verdict = concluded(found, tally.observed(history))
+        verdict = conclude(found, tally.count_observations(history))
         return with_losses(verdict, history, in_real_time=True)
 
 
-def _counted(part: History, tally: Tally, *, is_told: bool) -> Iterable[_Answer]:
+def _counted(part: History, tally: Tally, *, is_ending_known: bool) -> Iterable[_Answer]:
     """Select the answers to check from the history of one counter.
 
-    If the history says which reads are final (``is_told``), select only these: the counter may lag
-    until the system has settled. Otherwise select every answer.
+    If the history says which reads are final (``is_ending_known``), select only these: the counter
+    may lag until the system has settled. Otherwise select every answer.
     """
     answers = list(_answers(part))
     tally.left_out["reads of several counters at once"] += sum(
         isinstance(op.call, Txn) and isinstance(op.outcome, Ok) for op in part.ops
     )
-    if not is_told:
+    if not is_ending_known:
         return answers
     reads = {answer.op.index: answer for answer in answers if isinstance(answer.op.call, Read)}
-    finals = final_reads((reads[index].op for index in sorted(reads)), part, is_told=is_told)
+    finals = final_reads(
+        (reads[index].op for index in sorted(reads)), part, is_ending_known=is_ending_known
+    )
     last = [reads[op.index] for op in finals]
     tally.left_out["possibly stale answers from before the final reads"] += len(answers) - len(last)
     return last
@@ -165,7 +167,7 @@ def _answers(part: History) -> Iterator[_Answer]:
             for other in waiting.values():
                 if not precedes(other.op, op):
                     other.open.append(by)
-        if (value := _told(op)) is not None:
+        if (value := _answered_value(op)) is not None:
             answer = waiting[op.index] = _Answer(op, value, ended + by)
             for change, size in open_changes.values():
                 if precedes(change, op):
@@ -176,7 +178,7 @@ def _answers(part: History) -> Iterator[_Answer]:
             open_changes[op.index] = op, by
 
 
-def _told(op: Op) -> Value:
+def _answered_value(op: Op) -> Value:
     """Return the counter value in the answer of ``op``, if any. A read of nil counts as 0."""
     if not isinstance(op.call, Read | Increment) or not isinstance(op.outcome, Ok):
         return None

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.verdict import Observations, Verdict, concluded
+from hearsay.checker.verdict import Observations, Verdict, conclude
 from hearsay.histories.call import Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, describe_value
@@ -37,4 +37,4 @@ class EchoChecker:
                         )
                 case _:
                     pass
-        return concluded(found, Observations(used=answered, what="echoes"))
+        return conclude(found, Observations(used=answered, what="echoes"))

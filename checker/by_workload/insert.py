@@ -17,7 +17,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, concluded
+from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import NOTHING, Failed, Ok, Read, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
@@ -90,7 +90,7 @@ class InsertChecker:
         losers = sum(key.losers for key in keys.values() if key.winners)
         if isinstance(others, Inconclusive) and losers and not found_by_many:
             return others
-        return concluded(
+        return conclude(
             found_by_many,
             Observations(used=losers, what="transactions that lost the race for a key"),
         )

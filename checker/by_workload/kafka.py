@@ -17,7 +17,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.by_workload.message_cycles import Flow, cycles
 from hearsay.checker.by_workload.origins import Terms, without_origin
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded, with_loss
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
@@ -85,7 +85,7 @@ class KafkaChecker:
         sent = [message for message in messages if message.acknowledged is not None]
         unread = sum(message.polled is None for message in sent) - len(lost)
         observed = Observations(used=polled, what="polled messages")
-        verdict = concluded(found, observed, f"{unread:,} sent but unread")
+        verdict = conclude(found, observed, f"{unread:,} sent but unread")
         return with_loss(verdict, len(lost), len(sent), "messages")
 
 
@@ -119,7 +119,7 @@ def _take(op: Op, logs: dict[str, _Log]) -> None:
         answer = None if answers is None else next(answers)
         match step, answer:
             case Send(element=element), _:
-                log.sent(op, element)
+                log.record_send(op, element)
                 act.sends.append(_Placed(_offset(answer), identity(element)))
             case Poll(start=start), tuple() as shown if shown:
                 act.start = act.start if act.polls else start
@@ -137,8 +137,8 @@ def _take(op: Op, logs: dict[str, _Log]) -> None:
             logs[key].took(act)
 
 
-def _offset(told: object) -> int | None:
-    return told if type(told) is int else None
+def _offset(reported: object) -> int | None:
+    return reported if type(reported) is int else None
 
 
 @dataclass(slots=True)
@@ -171,7 +171,7 @@ class _Log:
     def message(self, value: Scalar) -> _Message:
         return self.messages.setdefault(identity(value), _Message(value))
 
-    def sent(self, op: Op, value: Scalar) -> None:
+    def record_send(self, op: Op, value: Scalar) -> None:
         message = self.message(value)
         if isinstance(op.outcome, Failed):
             message.refused = message.refused or op
@@ -287,9 +287,9 @@ class _Log:
         ``last`` has the offset and operation of each process's previous send, and is updated.
         """
         process = act.op.process
-        for told, name in act.sends:
+        for reported, name in act.sends:
             places = self.messages[name].places
-            offset = next(iter(places)) if told is None and len(places) == 1 else told
+            offset = next(iter(places)) if reported is None and len(places) == 1 else reported
             if offset is None:
                 continue
             before = last.get(process)

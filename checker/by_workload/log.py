@@ -17,7 +17,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import Terms, without_origin
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded, with_loss
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
@@ -68,7 +68,9 @@ class LogChecker:
                 " may or may not be lost; read the log to its end",
             )
         count = sum(each.kind == "lost-entry" for each in found)
-        return with_loss(concluded(found, tally.observed(history)), count, acknowledged, "batches")
+        return with_loss(
+            conclude(found, tally.count_observations(history)), count, acknowledged, "batches"
+        )
 
 
 def _tells_offsets(op: Op) -> bool:

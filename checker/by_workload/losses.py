@@ -47,17 +47,19 @@ def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = Fals
     """
     if in_real_time and not isinstance(verdict, Invalid):
         return verdict
-    is_told = has_ending(history)
-    if not is_told and not in_real_time:
+    is_ending_known = has_ending(history)
+    if not is_ending_known and not in_real_time:
         return verdict
     lost: list[tuple[str, Op, Op]] = []
     count = acknowledged = 0
     nouns: dict[str, None] = {}
     for key, each in _objects(history).items():
         is_collection = each.consists_of(Add, Append)
-        if not is_collection and not is_told:
+        if not is_collection and not is_ending_known:
             continue  # A register's last read in such a file may be just one more stale read.
-        finals = final_reads((op for op, _ in each.reads.values()), history, is_told=is_told)
+        finals = final_reads(
+            (op for op, _ in each.reads.values()), history, is_ending_known=is_ending_known
+        )
         seen = [each.reads[op.index] for op in finals]
         if is_collection:
             noun = "additions" if each.consists_of(Add) else "appends"

@@ -40,9 +40,9 @@ def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
     edges = list(flows)
     writes = [_cycle(group) for group in _groups([flow for flow in edges if flow.kind == "ww"])]
     yield from map(_anomaly, writes)
-    told = {flow.earlier.index for way in writes for flow in way}
+    covered = {flow.earlier.index for way in writes for flow in way}
     for group in _groups(edges):
-        if told.isdisjoint(flow.earlier.index for flow in group):
+        if covered.isdisjoint(flow.earlier.index for flow in group):
             yield _anomaly(_cycle(group))
 
 

@@ -11,12 +11,12 @@ from itertools import accumulate, groupby
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Failed, Increment, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 
 _SOURCE = "Jepsen, monotonic"
 _Number = int | float
@@ -50,7 +50,9 @@ class MonotonicChecker:
             found += _excessive(key, seen, parts[key].ops) if key in parts else ()
         if not found and (cycle := _cycle(together)):
             found.append(_crossed(cycle))
-        verdict = concluded(found, tally.observed(history), counted(len(by_key), "key"))
+        verdict = conclude(
+            found, tally.count_observations(history), format_count(len(by_key), "key")
+        )
         return with_losses(verdict, history)
 
 

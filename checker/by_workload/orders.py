@@ -11,12 +11,12 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import reads_without_origin
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.histories.values import identity, same
 
 
@@ -56,8 +56,8 @@ class LongForkChecker:
                 f"{describe_key(key)} had two values, but this check needs keys that are written "
                 "only once",
             )
-        note = f"{counted(len(groups), 'group')} of keys"
-        return with_losses(concluded(found, tally.observed(history), note), history)
+        note = f"{format_count(len(groups), 'group')} of keys"
+        return with_losses(conclude(found, tally.count_observations(history), note), history)
 
 
 def _shows_write(history: History, key: str, value: Value) -> bool:
@@ -130,7 +130,7 @@ class SequentialChecker:
                     kind, details = "missing-predecessor", (describe_op(op),)
                     found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
                     break
-        return with_losses(concluded(found, tally.observed(history)), history)
+        return with_losses(conclude(found, tally.count_observations(history)), history)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,10 +153,10 @@ class CausalReverseChecker:
         for op, seen, asked in _reads(history, tally):
             there = [write for name in seen if (write := writes.of.get(name)) is not None]
             tally.used += bool(there)
-            if pair := writes.missed(there, set(seen), asked):
+            if pair := writes.find_missed(there, set(seen), asked):
                 found.append(_reversed(op, *pair))
-        note = counted(len(writes.of), "write")
-        return with_losses(concluded(found, tally.observed(history), note), history)
+        note = format_count(len(writes.of), "write")
+        return with_losses(conclude(found, tally.count_observations(history), note), history)
 
 
 _Name: TypeAlias = tuple[str, Hashable]
@@ -175,7 +175,9 @@ class _Writes:
                 if isinstance(op.outcome, Ok):
                     self._acknowledged.setdefault(name[0], []).append((name, op))
 
-    def missed(self, there: list[Op], seen: set[_Name], asked: KeysRead) -> tuple[Op, Op] | None:
+    def find_missed(
+        self, there: list[Op], seen: set[_Name], asked: KeysRead
+    ) -> tuple[Op, Op] | None:
         """Return a write that one read missed and a later one that it saw, if there are any.
 
         A read that saw the writes ``there`` must also see every write that precedes one of

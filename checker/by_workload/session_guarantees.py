@@ -13,12 +13,12 @@ from typing import ClassVar
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.histories.values import identity
 
 _SOURCE = "Terry et al. 1994"
@@ -84,7 +84,7 @@ class SessionChecker:
             reads: list[tuple[Op, tuple[Hashable, ...]]] = []
             appends: list[_Appended] = []
             by_process: dict[int, _Session] = {}
-            told: set[tuple[str, int]] = set()
+            reported: set[tuple[str, int]] = set()
             wrong = [*_broken_by_reads(part, by_process, reads, appends)]
             if (twice := _repeated(appends)) is not None:
                 return Inconclusive(
@@ -99,12 +99,14 @@ class SessionChecker:
             wrong += _broken_by_writes(_distinct(reads), appends)
             wrong += _not_appended_once(reads, appends, _names(history.initial.contents.get(key)))
             for kind, evidence in wrong:
-                if (kind, evidence[-1].process) not in told:
-                    told.add((kind, evidence[-1].process))
+                if (kind, evidence[-1].process) not in reported:
+                    reported.add((kind, evidence[-1].process))
                     found.append(_anomaly(kind, key, evidence))
             sessions += len(by_process)
-        verdict = concluded(
-            found, tally.observed(history), f"{counted(sessions, 'session')}, each on one key"
+        verdict = conclude(
+            found,
+            tally.count_observations(history),
+            f"{format_count(sessions, 'session')}, each on one key",
         )
         return with_losses(verdict, history)
 

@@ -9,13 +9,13 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, elements_of
 from hearsay.checker.by_workload.origins import Terms, reads_without_origin
-from hearsay.checker.verdict import Anomaly, Verdict, concluded, with_loss
+from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.histories.values import identity
 
 _SOURCE: Final = "Jepsen, set-full"
@@ -54,7 +54,7 @@ class SetChecker:
                 elif element.acknowledged:
                     tally.left_out["elements added after the last read began"] += 1
         note = f"{recovered:,} recovered from adds of unknown outcome"
-        return _with_loss(concluded(found, tally.observed(history), note), sets)
+        return _with_loss(conclude(found, tally.count_observations(history), note), sets)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +94,8 @@ class SetFullChecker:
                     tally.left_out["elements added after the last read began"] += 1
         if self.linearizable and not found:
             found = [each.stale(element, read) for each, element, read in stale]
-        note = counted(len(stale), "stale element")
-        return _with_loss(concluded(found, tally.observed(history), note), sets)
+        note = format_count(len(stale), "stale element")
+        return _with_loss(conclude(found, tally.count_observations(history), note), sets)
 
 
 @dataclass(slots=True)
@@ -200,11 +200,11 @@ class _Set:
 def _sets(history: History, tally: Tally, *, all_reads: bool) -> list[_Set]:
     """Return each set of the history, with all its reads or only the final ones."""
     sets = []
-    is_told = has_ending(history)
+    is_ending_known = has_ending(history)
     for key, part in history.by_key().items():
         elements = _added(part, tally)
         reads = [op for op in part.ops if isinstance(op.call, Read) and isinstance(op.outcome, Ok)]
-        finals = final_reads(reads, history, is_told=is_told)
+        finals = final_reads(reads, history, is_ending_known=is_ending_known)
         reads = reads if all_reads else sorted(finals, key=lambda op: op.index)
         for read in reads:
             for value in _members(read):

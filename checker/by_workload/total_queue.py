@@ -14,7 +14,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.origins import Terms, without_origin
-from hearsay.checker.verdict import Anomaly, Verdict, concluded, with_loss
+from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
@@ -96,7 +96,7 @@ class TotalQueueChecker:
         note = (
             f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
         )
-        verdict = concluded(found, tally.observed(history), note)
+        verdict = conclude(found, tally.count_observations(history), note)
         return with_loss(verdict, lost, acknowledged, "enqueues")
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
-from hearsay.checker.verdict import Verdict, concluded
+from hearsay.checker.verdict import Verdict, conclude
 from hearsay.histories.call import GenerateId, Ok, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, describe_value
@@ -47,4 +47,4 @@ class UniqueIdsChecker:
                     )
                 )
         tally.compare(sum(map(len, given.values())))
-        return concluded(found, tally.observed(history))
+        return conclude(found, tally.count_observations(history))

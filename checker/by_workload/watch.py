@@ -21,7 +21,7 @@ from typing import Final, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded, with_loss
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
@@ -104,7 +104,7 @@ class WatchChecker:
         unseen = sum(event.seen is None and bool(event.revisions) for event in events)
         observed = Observations(used=seen, what="events seen by watches")
         lost = [wrong for log in logs.values() for wrong in log.lost(history.last_reads_from)]
-        verdict = concluded(found + lost, observed, f"{unseen:,} written but seen by no watch")
+        verdict = conclude(found + lost, observed, f"{unseen:,} written but seen by no watch")
         acknowledged = sum(event.acknowledged is not None for event in events)
         return with_loss(verdict, len(lost), acknowledged, "events")
 
@@ -209,12 +209,12 @@ class _Log:
         first: tuple[Op, str] | None = None  # The earliest-ending write so far.
         writes = [(*place, write) for place in known if (write := self._writer(place[1]))]
         for revision, name, write in sorted(writes, key=lambda each: (-each[0], each[2].completed)):
-            told = f"{self.events[name]} (revision {revision})"
+            label = f"{self.events[name]} (revision {revision})"
             if first is not None and precedes(first[0], write):
-                text = f"{told} was written to {self._name} after {first[1]}"
+                text = f"{label} was written to {self._name} after {first[1]}"
                 yield self._anomaly("misordered-events", (first[0], write), text)
             if first is None or write.completed < first[0].completed:
-                first = write, told
+                first = write, label
 
     def _writer(self, name: Hashable) -> Op | None:
         """Return the transaction that wrote the event ``name``; None if none or several did."""
@@ -275,10 +275,10 @@ class _Log:
             if writer is not None and self._writer(other) is writer:
                 text = f"{said}, although it saw {self.events[other]} of the same transaction"
                 return self._anomaly("torn-transaction", (writer, watch.op), text)
-        told = event.revisions[revision]
-        did = "wrote" if told in event.writes else "saw"
-        text = f"{said}, although process {told.process} {did} that event"
-        return self._anomaly("missed-event", (told, watch.op), text)
+        reported = event.revisions[revision]
+        did = "wrote" if reported in event.writes else "saw"
+        text = f"{said}, although process {reported.process} {did} that event"
+        return self._anomaly("missed-event", (reported, watch.op), text)
 
     @property
     def _name(self) -> str:

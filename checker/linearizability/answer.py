@@ -32,8 +32,8 @@ class Linearizable:
 class NotLinearizable:
     """The operations have no linearization.
 
-    Each engine adds its own proof in a subclass: ``Stuck`` for the searches, ``Clash`` for the
-    near-linear algorithms.
+    Each engine adds its own proof in a subclass: ``SearchCounterexample`` for the searches,
+    ``PatternCounterexample`` for the near-linear algorithms.
     """
 
 

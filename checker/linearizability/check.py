@@ -27,15 +27,15 @@ from hearsay.checker.linearizability.engines import (
 )
 from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.search.guess import guess_order
-from hearsay.checker.linearizability.search.search import Stuck
+from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.nondeterministic import Specification, as_model
 from hearsay.checker.models.opaque import model_for
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns
@@ -210,7 +210,7 @@ def _judge_near_linear(
     judged: dict[str, KeyVerdict] = {}
     if identified is None or not wanted:
         return judged
-    from hearsay.checker.linearizability.near_linear.base import Clash  # noqa: PLC0415
+    from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
     from hearsay.checker.linearizability.near_linear.choose import dispatch_all  # noqa: PLC0415
 
     asked, among = set(wanted), history.ops
@@ -225,7 +225,7 @@ def _judge_near_linear(
             continue
         if isinstance(answer, Linearizable):
             judged[key] = KeyVerdict(None, NEAR_LINEAR)
-        elif isinstance(answer, Clash):
+        elif isinstance(answer, PatternCounterexample):
             within, core = ([among[row] for row in rows] for rows in (answer.evidence, answer.core))
             part = parts[key].history
             violation = partial(explain, key, part, None, model, within=within, core=core)
@@ -258,7 +258,7 @@ def _judge(
     match found:
         case Linearizable():
             return KeyVerdict(None, engine)
-        case Stuck():
+        case SearchCounterexample():
             return KeyVerdict(partial(explain, key, part.history, found, model), engine)
         case Undecided(cause=cause, at=at, configurations=configurations):
             op = next(op for op in ops if op.index == at)
@@ -279,9 +279,9 @@ def _summary(history: History, judged: Sequence[KeyVerdict], budget: Budget) -> 
         more = f"; {len(undecided)} keys are undecided" if others else ""
         return Inconclusive(first.cause, f"{first.detail}{more}")
     answered, _, _ = history.counts()
-    judged_ops = f"{counted(len(judged), 'key')}, {counted(answered, 'answered op')}"
+    judged_ops = f"{format_count(len(judged), 'key')}, {format_count(answered, 'answered op')}"
     note = f"{judged_ops} ({_engines(judged)})" if judged and not anomalies else ""
-    return concluded(anomalies, answers_in(history), note)
+    return conclude(anomalies, answers_in(history), note)
 
 
 def _explained(violations: Sequence[Violation], budget: Budget) -> list[Anomaly]:
@@ -298,4 +298,6 @@ def _engines(judged: Sequence[KeyVerdict]) -> str:
     counts = Counter(each.engine for each in judged)
     if len(counts) == 1:
         return f"by {judged[0].engine}"
-    return ", ".join(f"by {engine} for {counted(many, 'key')}" for engine, many in counts.items())
+    return ", ".join(
+        f"by {engine} for {format_count(many, 'key')}" for engine, many in counts.items()
+    )

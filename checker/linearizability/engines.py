@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from hearsay.checker.base import Budget, Model, State
 from hearsay.checker.linearizability.answer import Answer, Undecided
 from hearsay.checker.linearizability.search.look_ahead_in_orders import with_look_ahead
-from hearsay.checker.linearizability.search.search import Stuck, search
+from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.verdict import Cause
 from hearsay.histories.op import Op
 
@@ -55,7 +55,7 @@ def find(
     looks_ahead: bool = True,
     columns: Callable[[], Columns] | None = None,
     small_ops_max: int | None = None,
-) -> tuple[Answer[Stuck], str]:
+) -> tuple[Answer[SearchCounterexample], str]:
     """Search with the engine that is likely to finish first; return its answer and its name.
 
     The arguments are those of ``search``, plus two. ``columns`` is a callback that returns ``ops``

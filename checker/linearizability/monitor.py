@@ -9,7 +9,7 @@ from typing import Generic, TypeAlias
 
 from hearsay.checker.base import Budget, Model, State
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
-from hearsay.checker.linearizability.search.search import OpenSearch, Stuck
+from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
 from hearsay.checker.models.nondeterministic import Specification, as_model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
@@ -53,7 +53,7 @@ class LinearizabilityMonitor(Generic[State]):
         self._anomaly: Anomaly | None = None
         self._given_up: set[str] = set()
 
-    def invoked(self, process: ProcessId, call: Call, at: Nanos) -> Anomaly | None:
+    def record_invocation(self, process: ProcessId, call: Call, at: Nanos) -> Anomaly | None:
         """Record that a process made a call; return the violation if one is certain now.
 
         Calls are numbered in the order of invocation; that number becomes ``Op.index``.
@@ -66,7 +66,7 @@ class LinearizabilityMonitor(Generic[State]):
         self._count += 1
         return self._judge(self._horizon(at))
 
-    def completed(self, process: ProcessId, outcome: Outcome, at: Nanos) -> Anomaly | None:
+    def record_completion(self, process: ProcessId, outcome: Outcome, at: Nanos) -> Anomaly | None:
         """Record the outcome of the process's call; return the violation if one is certain now."""
         index, call, began = self._in_flight.pop(process)
         self._keep(
@@ -81,7 +81,7 @@ class LinearizabilityMonitor(Generic[State]):
         )
         return self._judge(self._horizon(at))
 
-    def kept(self) -> int:
+    def count_kept(self) -> int:
         """Return the number of operations that are in flight or wait to be judged."""
         return len(self._in_flight) + sum(len(key.ops) for key in self._keys.values())
 
@@ -114,7 +114,7 @@ class LinearizabilityMonitor(Generic[State]):
                     key.search.invoke(op, self._predecessor(key, op))
                     continue
                 found = key.search.complete(op)
-                if isinstance(found, Stuck):
+                if isinstance(found, SearchCounterexample):
                     self._anomaly = _anomaly(name, found)
                     return self._anomaly
                 if found is not None:
@@ -146,20 +146,21 @@ class LinearizabilityMonitor(Generic[State]):
         return before[1] if before is not None and before[0] >= op.invoked else None
 
 
-def _anomaly(key: str, stuck: Stuck) -> Anomaly:
-    clock = clock_for([stuck.op])
-    states = ", or ".join(end.state for end in stuck.dead_ends)
+def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
+    clock = clock_for([counterexample.op])
+    states = ", or ".join(end.state for end in counterexample.dead_ends)
     reasons = tuple(
         f"possible state {end.state} does not fit the answer: {end.reason}"
-        for end in stuck.dead_ends
+        for end in counterexample.dead_ends
     )
     return Anomaly(
         kind=KIND,
         source=SOURCE,
-        evidence=(stuck.op.index,),
+        evidence=(counterexample.op.index,),
         explanation=(
-            f"key {describe_key(key)}: {describe_op(stuck.op, clock)} is impossible: after the "
-            f"{stuck.explained:,} earlier answers, the state can only be {states}"
+            f"key {describe_key(key)}: {describe_op(counterexample.op, clock)} is impossible:"
+            " after the "
+            f"{counterexample.explained:,} earlier answers, the state can only be {states}"
         ),
         details=reasons,
     )

@@ -18,12 +18,12 @@ from hearsay.checker.models.store import KeyValueStore, MultiRegister
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned import VersionedRegister
 from hearsay.histories.call import Scalar
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.containers import Lists, Queues, Sets
-from hearsay.histories.formats.forms.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.forms.registers import Registers, Texts
-from hearsay.histories.formats.forms.transactions import ANY_STORE, REGISTERS
-from hearsay.histories.formats.forms.versions import Versions
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
+from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
+from hearsay.histories.formats.codecs.registers import Registers, Texts
+from hearsay.histories.formats.codecs.transactions import ANY_STORE, REGISTERS
+from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.histories.notation import describe_value
 
 
@@ -75,7 +75,7 @@ ValueError if the model does not accept that value.
 """
 
 
-FORMS: Final[Mapping[str, Form]] = MappingProxyType(
+CODECS: Final[Mapping[str, Codec]] = MappingProxyType(
     {
         **dict.fromkeys(("register", "cas-register"), Registers()),
         "multi-register": REGISTERS,
@@ -91,7 +91,7 @@ FORMS: Final[Mapping[str, Form]] = MappingProxyType(
         "unique-ids": Identifiers(),
     }
 )
-"""The form in which other tools write the histories of each model."""
+"""The codec in which other tools write the histories of each model."""
 
 
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:

@@ -23,10 +23,10 @@ class Counter:
 
     def step(self, state: int, call: Call, outcome: Ok | None) -> int | Inconsistent:
         after = state + self._added(call)
-        told = after if outcome is None else _told(call, outcome, after)
-        if type(told) is int and told == after:
+        answered = after if outcome is None else _answered_value(call, outcome, after)
+        if type(answered) is int and answered == after:
             return after
-        return Inconsistent(f"the sum was {after}, the call answered {describe_value(told)}")
+        return Inconsistent(f"the sum was {after}, the call answered {describe_value(answered)}")
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         return self._added(call) == 0
@@ -39,10 +39,10 @@ class Counter:
         return self.initial
 
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
-        told = None if outcome is None else _told(call, outcome, None)
-        if told is not None and type(told) is not int:
+        answered = None if outcome is None else _answered_value(call, outcome, None)
+        if answered is not None and type(answered) is not int:
             return None
-        return told, self._added(call)
+        return answered, self._added(call)
 
     def _added(self, call: Call) -> int:
         match call:
@@ -54,12 +54,12 @@ class Counter:
                 raise ForeignCall(self.name, call)
 
 
-def _told(call: Call, outcome: Ok, otherwise: int | None) -> Value:
+def _answered_value(call: Call, outcome: Ok, otherwise: int | None) -> Value:
     """Return the counter value in the call's answer, or ``otherwise`` if the answer has none."""
     if not outcome.values:
         return otherwise
-    told = outcome.values[0]
-    return 0 if told is None and isinstance(call, Read) else told
+    answered = outcome.values[0]
+    return 0 if answered is None and isinstance(call, Read) else answered
 
 
 def _require_integer(initial: Value) -> int:

@@ -34,9 +34,9 @@ class VersionedRegister:
         match call:
             case Put():
                 fits = call.version == version
-                told = outcome.values if outcome is not None else ()
-                if told not in ((), (fits,)):
-                    verb = "took effect" if told[0] else "was refused"
+                answered = outcome.values if outcome is not None else ()
+                if answered not in ((), (fits,)):
+                    verb = "took effect" if answered[0] else "was refused"
                     return Inconsistent(
                         f"the version was {version}, but the put for version {call.version} {verb}"
                     )

@@ -36,13 +36,13 @@ class Ballot:
         self._durable_term = 0
         self._durable_vote: str | None = None
         self._durable_seen: Sighting | None = None
-        self._told_term = 0
-        self._told_seen: Sighting | None = None
+        self._sent_term = 0
+        self._sent_seen: Sighting | None = None
         self._votes: dict[int, _Vote] = {}
         self._in_memory: set[int] = set()
         self._durable_votes: dict[int, str] = {}
 
-    def booted(self, event: Booted, here: Sighting, *, first: bool) -> None:
+    def record_boot(self, event: Booted, here: Sighting, *, first: bool) -> None:
         """Check the term and vote that the node restarted with; skip this on its ``first`` start.
 
         ``here`` locates the event in the node's trace. A node that knows that it lost its disk need
@@ -50,7 +50,7 @@ class Ballot:
         in the same term is reported.
         """
         if is_wiped(event):
-            self._told_term = 0
+            self._sent_term = 0
         elif not first:
             self._check_recovered(event, here)
         for term in self._in_memory:
@@ -60,7 +60,7 @@ class Ballot:
         self.term, self._term_seen = event.term, here
         self._make_durable(event.term, event.vote, here)
 
-    def entered(self, event: TermAdopted | RoleChanged | Voted, here: Sighting) -> None:
+    def record_term(self, event: TermAdopted | RoleChanged | Voted, here: Sighting) -> None:
         """Record that the node acts in ``event.term``; report a violation if its term went back."""
         if event.term < self.term:
             self._report(
@@ -72,8 +72,8 @@ class Ballot:
         elif event.term > self.term:
             self.term, self._term_seen = event.term, here
 
-    def voted(self, event: Voted, here: Sighting) -> None:
-        self.entered(event, here)
+    def record_vote(self, event: Voted, here: Sighting) -> None:
+        self.record_term(event, here)
         if event.term not in self._votes:
             self._in_memory.add(event.term)
         self._vote(event.term, event.candidate, here)
@@ -93,7 +93,7 @@ class Ballot:
                 here,
             )
 
-    def persisted(self, event: Persisted, here: Sighting) -> None:
+    def record_persist(self, event: Persisted, here: Sighting) -> None:
         if event.term == self._durable_term and event.vote == self._durable_vote:
             self._durable_seen = here
             return
@@ -124,7 +124,7 @@ class Ballot:
             self.term, self._term_seen = event.term, here
         self._make_durable(event.term, event.vote, here)
 
-    def told_vote(self, event: VoteTold, here: Sighting) -> None:
+    def record_sent_vote(self, event: VoteTold, here: Sighting) -> None:
         self._reveal(event.term, here)
         self._settle(event.term, event.candidate, here)
         if self._durable_votes.get(event.term) != event.candidate:
@@ -136,7 +136,7 @@ class Ballot:
                 here,
             )
 
-    def told_term(self, term: int, here: Sighting) -> None:
+    def record_sent_term(self, term: int, here: Sighting) -> None:
         """Check that the node persisted ``term`` before sending a message with that term."""
         self._reveal(term, here)
         if term > self._durable_term:
@@ -150,11 +150,11 @@ class Ballot:
 
     def _check_recovered(self, event: Booted, here: Sighting) -> None:
         known = self._votes.get(event.term)
-        if event.term < max(self._durable_term, self._told_term):
-            durable = self._durable_term >= self._told_term
+        if event.term < max(self._durable_term, self._sent_term):
+            durable = self._durable_term >= self._sent_term
             was = (
                 f"it had {'persisted' if durable else 'told others of'} term"
-                f" {max(self._durable_term, self._told_term)}"
+                f" {max(self._durable_term, self._sent_term)}"
             )
             self._report(
                 Invariant.TERMS,
@@ -162,7 +162,7 @@ class Ballot:
                 if event.term or event.last_index
                 else f"{self._node} restarted with an empty disk and took part as if it were new,"
                 f" although {was}",
-                self._durable_seen if durable else self._told_seen,
+                self._durable_seen if durable else self._sent_seen,
                 here,
             )
         elif event.term > self.term:
@@ -201,8 +201,8 @@ class Ballot:
             self._durable_votes[term] = vote
 
     def _reveal(self, term: int, here: Sighting) -> None:
-        if term > self._told_term:
-            self._told_term, self._told_seen = term, here
+        if term > self._sent_term:
+            self._sent_term, self._sent_seen = term, here
 
     def _settle(self, term: int, candidate: str, here: Sighting) -> None:
         """Record a vote that was persisted or sent, and so binds the node even after a restart."""

@@ -74,19 +74,19 @@ class Cluster:
         self._images: dict[Prefix, tuple[int, Sighting]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY: self.root}
 
-    def entered(self, term: int, here: Sighting) -> None:
+    def record_term(self, term: int, here: Sighting) -> None:
         """Record that a node has adopted ``term``."""
         self._terms.setdefault(term, here)
 
-    def begun(self, term: int) -> None:
+    def record_election_start(self, term: int) -> None:
         """Record that some node voted in ``term``, which proves that an election was held."""
         self._begun.add(term)
 
-    def voted(self, term: int, voter: str, candidate: str) -> None:
+    def record_vote(self, term: int, voter: str, candidate: str) -> None:
         """Record that ``voter`` gave its vote to ``candidate``."""
         self._votes.setdefault(term, {}).setdefault(candidate, set()).add(voter)
 
-    def elected(
+    def record_election(
         self, term: int, log: Prefix | None, voters: tuple[str, ...], here: Sighting
     ) -> None:
         """Check a new leader for election safety and leader completeness.
@@ -103,10 +103,10 @@ class Cluster:
                 here,
             )
         if log is not None:
-            self._report_lost_commit(self._commits.elected(term, log, here))
-            self._report_lost_answer(self._acknowledged.elected(term, log, here))
+            self._report_lost_commit(self._commits.record_election(term, log, here))
+            self._report_lost_answer(self._acknowledged.record_election(term, log, here))
 
-    def appended(
+    def record_append(
         self, log: Prefix, term: int, digest: int, here: Sighting, *, leads: bool
     ) -> Prefix:
         """Return ``log`` with one more entry, after checking log matching.
@@ -182,7 +182,7 @@ class Cluster:
             for record in self._durable[later].get(node, ())
         )
 
-    def decided(
+    def record_decision(
         self, term: int, log: Prefix, here: Sighting, *, voters: tuple[str, ...], own_disk: bool
     ) -> None:
         """Record that the leader of ``term`` committed all of ``log``.
@@ -201,7 +201,7 @@ class Cluster:
             self._ahead_of_own_disk.add(here)
         decisions = self._decided[own_disk].setdefault((term, voters), [])
         add_longest(decisions, TermPrefix(term, log, here))
-        self._report_lost_commit(self._commits.promised(term, log, here))
+        self._report_lost_commit(self._commits.record_promise(term, log, here))
 
     def learnt(self, log: Prefix, here: Sighting) -> None:
         """Record that a node was told by others that all of ``log`` is committed."""
@@ -209,7 +209,7 @@ class Cluster:
         if log.commit_term is None:
             self._learnt.setdefault(log, here)
 
-    def truncated(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
+    def record_truncation(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
         """Record that a node truncated its log, and check that it dropped no committed entry.
 
         The first entry that the node removed is the last entry of the log ``dropped``.
@@ -224,7 +224,7 @@ class Cluster:
         if dropped.commit_term is not None and dropped.commit_term <= last_term:
             self._report_truncated(dropped)
 
-    def applied(self, event: Applied, here: Sighting) -> None:
+    def record_apply(self, event: Applied, here: Sighting) -> None:
         """Check that nodes apply the same entry at each index, with the same result."""
         first = self._applied.setdefault(event.index, here)
         known = first.event
@@ -255,7 +255,9 @@ class Cluster:
                 here,
             )
 
-    def acknowledged(self, term: int, log: Prefix, event: Answered, here: Sighting) -> None:
+    def record_acknowledgement(
+        self, term: int, log: Prefix, event: Answered, here: Sighting
+    ) -> None:
         """Record that a node told a client that its write is committed.
 
         The write is the last entry of ``log``, and ``term`` is the term in which the node answered.
@@ -271,7 +273,7 @@ class Cluster:
             )
         if log.commit_term is None:
             self._answered.setdefault(log, here)
-        self._report_lost_answer(self._acknowledged.promised(term, log, here))
+        self._report_lost_answer(self._acknowledged.record_promise(term, log, here))
 
     def finish(self, evidence: TraceEvidence, findings: Violations) -> None:
         """Run the checks that need all events, such as vote counts, and report to ``findings``."""

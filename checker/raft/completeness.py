@@ -67,7 +67,7 @@ class Completeness:
         self._election_terms: list[int] = []
         self._meets: list[Prefix] = []
 
-    def promised(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
+    def record_promise(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that leaders after ``term`` must hold ``prefix``; return a violation, if any."""
         records = self._promises.setdefault(term, [])
         record = TermPrefix(term, prefix, sighting)
@@ -83,7 +83,7 @@ class Completeness:
                     return Gap(record, election)
         raise AssertionError("the cached common prefix of the leaders' logs is too short")
 
-    def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
+    def record_election(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that a leader of ``term`` was elected with the log ``prefix``.
 
         Return a violation if that log lacks an entry committed or acknowledged in an earlier term.

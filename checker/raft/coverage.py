@@ -26,7 +26,7 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 
-_Told = (
+_StateEvent = (
     Appended
     | Booted
     | Committed
@@ -36,7 +36,7 @@ _Told = (
     | TermAdopted
     | Truncated
 )
-_TOLD: Final = frozenset(_Told.__args__)
+_STATE_EVENTS: Final = frozenset(_StateEvent.__args__)
 
 _ROLES: Final = {"follower": 0, "pre_candidate": 1, "candidate": 2, "leader": 3}
 _LEADER: Final = 3
@@ -59,7 +59,9 @@ log into one of 4, and its commit point into one of 4. It suffers one of 8 group
 """
 
 
-def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) -> frozenset[int]:
+def visited_states(
+    traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
+) -> frozenset[int]:
     """Return the abstract states that a run visits, as integers that are comparable across runs.
 
     A state is a multiset with one description per node, which consists of:
@@ -88,7 +90,7 @@ def states_over_time(
 ) -> Iterator[tuple[int, int]]:
     """Yield (time in nanoseconds, abstract state) over the run.
 
-    The function ``visited`` documents what an abstract state consists of.
+    The function ``visited_states`` documents what an abstract state consists of.
     """
     cluster = _Cluster(sorted(traces))
     now = -1
@@ -105,14 +107,14 @@ def _merged(
     traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
 ) -> list[tuple[int, str, Any]]:
     """Return (time, node, event) for all events that may change the abstract state, by time."""
-    told = _TOLD
+    state_events = _STATE_EVENTS
     merged: list[tuple[int, str, Any]] = [
         (event.time, "", event)
         for event in events
         if isinstance(event, FaultBegan | FaultEnded | NodeDied)
     ]
     for node in sorted(traces):
-        merged += [(event.at, node, event) for event in traces[node] if type(event) in told]
+        merged += [(event.at, node, event) for event in traces[node] if type(event) in state_events]
     merged.sort(key=itemgetter(0))
     return merged
 
@@ -143,14 +145,14 @@ class _Cluster:
         fits none of them has category 7.
         """
 
-    def take(self, name: str, event: _Told | FaultBegan | FaultEnded | NodeDied) -> None:
+    def take(self, name: str, event: _StateEvent | FaultBegan | FaultEnded | NodeDied) -> None:
         match event:
             case FaultBegan() | FaultEnded() | NodeDied():
                 self._take_fault(event)
             case _:
-                self._take_told(self._nodes[name], event)
+                self._take_state_event(self._nodes[name], event)
 
-    def _take_told(self, node: _Node, event: _Told) -> None:
+    def _take_state_event(self, node: _Node, event: _StateEvent) -> None:
         match event:
             case Appended(index=index, term=term):
                 terms = node.terms
@@ -185,7 +187,7 @@ class _Cluster:
             case FaultBegan(kind=kind, nodes=names):
                 effects = effects_of(kind)
                 number = next(
-                    (n for n, told in enumerate(_FAULTS, 1) if effects & told), len(_FAULTS) + 1
+                    (n for n, flags in enumerate(_FAULTS, 1) if effects & flags), len(_FAULTS) + 1
                 )
                 self._faults[event.fault] = number, names
                 for node in self._named(names):

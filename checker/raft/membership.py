@@ -33,7 +33,9 @@ class ReportedMemberships:
         """Record the initial voters of ``node``, used while its log has no membership change."""
         self._initial.setdefault(node, voters)
 
-    def counted(self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting) -> None:
+    def record_voters(
+        self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting
+    ) -> None:
         """Record that a node treats ``voters`` as the membership while its log is ``log``.
 
         ``line`` is the line of the node's trace at which it adopted these voters. Its log may grow
@@ -80,7 +82,7 @@ class Electorate:
         self._since = 0
         self._seen: Sighting | None = None
 
-    def booted(self, voters: tuple[str, ...], log: list[Prefix], here: Sighting) -> None:
+    def record_boot(self, voters: tuple[str, ...], log: list[Prefix], here: Sighting) -> None:
         self.voters, self._since, self._seen = voters, self._memberships.since(log), here
 
     def counts(self, log: Prefix, here: Sighting) -> None:
@@ -89,9 +91,9 @@ class Electorate:
         This is called when the node restarts, leads or commits.
         """
         if log.index and self._seen is not None:
-            self._memberships.counted(log, self.voters, self._seen.line, here)
+            self._memberships.record_voters(log, self.voters, self._seen.line, here)
 
-    def changed(self, event: MembershipChanged, log: list[Prefix], here: Sighting) -> None:
+    def record_change(self, event: MembershipChanged, log: list[Prefix], here: Sighting) -> None:
         """Check and record new voters.  ``log[i]`` is the node's log up to index i."""
         if 0 < event.index < len(log):
             self._memberships.name(log[event.index], event.voters, here)
@@ -105,7 +107,7 @@ class Electorate:
             self._check_step(event, here)
         self.voters, self._since, self._seen = event.voters, event.index, here
 
-    def installed(self, index: int, here: Sighting) -> None:
+    def record_snapshot(self, index: int, here: Sighting) -> None:
         """Record that a snapshot up to ``index`` was installed.
 
         A snapshot may skip over several membership changes at once.
@@ -115,7 +117,7 @@ class Electorate:
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
         """Check that the node, as leader, is allowed to begin a membership change now.
 
-        Call this before the method ``changed``.
+        Call this before the method ``record_change``.
         """
         if self._since > committed.index:
             self._report(

@@ -18,7 +18,7 @@ from hearsay.checker.verdict import (
     Invalid,
     Observations,
     Verdict,
-    concluded,
+    conclude,
 )
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -41,7 +41,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteTold,
 )
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 
 
 class MalformedTrace(ValueError):
@@ -114,11 +114,11 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "no leader was ever elected")
         if not cluster.committed.index:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
-        return concluded(
+        return conclude(
             (),
             Observations(used=self._events, what="node events"),
-            f"{counted(len(self._nodes), 'node')},"
-            f" {counted(cluster.committed.index, 'entry')} committed,"
+            f"{format_count(len(self._nodes), 'node')},"
+            f" {format_count(cluster.committed.index, 'entry')} committed,"
             f" terms with a leader: {len(cluster.leaders):,}",
         )
 
@@ -228,33 +228,33 @@ class _Node:
         ballot, replica = self._ballot, self._replica
         match event:
             case Appended():
-                replica.appended(event, here)
+                replica.record_append(event, here)
             case Applied():
-                replica.applied(event, here)
+                replica.record_apply(event, here)
             case Persisted():
                 # If a node dies before its first write, its next start reuses the incarnation.
                 self._durable_incarnation = max(self._durable_incarnation, self._incarnation)
-                ballot.persisted(event, here)
-                replica.persisted(event, here)
+                ballot.record_persist(event, here)
+                replica.record_persist(event, here)
             case PositionTold():
-                ballot.told_term(event.term, here)
-                replica.told_position(event, here)
+                ballot.record_sent_term(event.term, here)
+                replica.record_sent_position(event, here)
             case Committed():
-                replica.committed(event, here)
+                replica.record_commit(event, here)
             case Answered():
-                replica.answered(event, ballot.term, here)
+                replica.record_answer(event, ballot.term, here)
             case Truncated():
-                replica.truncated(event, here)
+                replica.record_truncation(event, here)
             case TermAdopted():
-                self._cluster.entered(event.term, here)
-                ballot.entered(event, here)
-                replica.adopted(event.term)
+                self._cluster.record_term(event.term, here)
+                ballot.record_term(event, here)
+                replica.record_term(event.term)
             case Voted():
-                self._cluster.begun(event.term)
-                ballot.voted(event, here)
+                self._cluster.record_election_start(event.term)
+                ballot.record_vote(event, here)
             case VoteTold():
-                ballot.told_vote(event, here)
-                self._cluster.voted(event.term, self.name, event.candidate)
+                ballot.record_sent_vote(event, here)
+                self._cluster.record_vote(event.term, self.name, event.candidate)
             case RoleChanged():
                 self._role_changed(event, here)
             case MembershipChanged():
@@ -276,7 +276,7 @@ class _Node:
                 assert_never(event)
 
     def _role_changed(self, event: RoleChanged, here: Sighting) -> None:
-        self._ballot.entered(event, here)
+        self._ballot.record_term(event, here)
         stood, self._stands = self._stands, event.role == "candidate"
         if event.role != "leader":
             self._replica.follows()
@@ -290,7 +290,7 @@ class _Node:
         self._replica.leads(event.term, here)
         self._ballot.leads(event.term, here)
         log = self._replica.last if self._replica.tracked else None
-        self._cluster.elected(event.term, log, self._replica.voters, here)
+        self._cluster.record_election(event.term, log, self._replica.voters, here)
 
     def _booted(self, event: Booted, here: Sighting) -> None:
         first = not self._boots
@@ -314,5 +314,5 @@ class _Node:
         self.members.update(event.members)
         if first and (event.term or event.vote is not None or event.recovering):
             self._from_the_start = False
-        self._ballot.booted(event, here, first=first)
-        self._replica.booted(event, here, first=first)
+        self._ballot.record_boot(event, here, first=first)
+        self._replica.record_boot(event, here, first=first)

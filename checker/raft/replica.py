@@ -67,7 +67,7 @@ class Replica:
 
     # --- life ----------------------------------------------------------------------
 
-    def booted(self, event: Booted, here: Sighting, *, first: bool) -> None:
+    def record_boot(self, event: Booted, here: Sighting, *, first: bool) -> None:
         self._leads = None
         self._applied = event.snapshot_index
         if is_wiped(event):
@@ -76,7 +76,7 @@ class Replica:
         if first:
             self._cluster.memberships.start_with(self._node, event.members)
             self.tracked = not event.last_index  # Otherwise its log is older than its trace.
-        self._electorate.booted(event.members, [], here)
+        self._electorate.record_boot(event.members, [], here)
         if not self.tracked:
             return
         recovered = self._find_written(event)
@@ -87,7 +87,7 @@ class Replica:
             self.tracked = False
             return
         self._rebuild(recovered)
-        self._electorate.booted(event.members, self._log, here)
+        self._electorate.record_boot(event.members, self._log, here)
         self._electorate.counts(self.last, here)
         self._make_durable(event.term, here)
         self._commit_seen = here
@@ -119,13 +119,13 @@ class Replica:
     def follows(self) -> None:
         self._leads = None
 
-    def adopted(self, term: int) -> None:
+    def record_term(self, term: int) -> None:
         if term != self._leads:
             self._leads = None
 
     # --- log -----------------------------------------------------------------------
 
-    def appended(self, event: Appended, here: Sighting) -> None:
+    def record_append(self, event: Appended, here: Sighting) -> None:
         if not self.tracked:
             return
         if not 1 <= event.index <= self.last.index + 1:
@@ -147,7 +147,7 @@ class Replica:
                 here,
             )
             self._drop(event.index, "overwrote", here)
-        prefix = self._cluster.appended(
+        prefix = self._cluster.record_append(
             self.last, event.term, event.digest, here, leads=self._leads == event.term
         )
         self._log.append(prefix)
@@ -157,9 +157,9 @@ class Replica:
         if self.tracked and self._leads is not None:
             committed = cut(self.last, min(self._commit, self.last.index))
             self._electorate.began(event, self._leads, committed, here)
-        self._electorate.changed(event, self._log if self.tracked else [], here)
+        self._electorate.record_change(event, self._log if self.tracked else [], here)
 
-    def truncated(self, event: Truncated, here: Sighting) -> None:
+    def record_truncation(self, event: Truncated, here: Sighting) -> None:
         if self.tracked and event.from_index <= self.last.index:
             self._drop(max(event.from_index, 1), "truncated", here)
 
@@ -181,7 +181,7 @@ class Replica:
                 self._commit_seen,
                 here,
             )
-        self._cluster.truncated(dropped, self.last.term, here)
+        self._cluster.record_truncation(dropped, self.last.term, here)
         del self._log[index:]
         self._written.append(self.last)
 
@@ -236,7 +236,7 @@ class Replica:
             self._check_replaced(log, here)
             self._replace_log(log)
             self._written.append(self.last)
-            self._electorate.installed(event.index, here)
+            self._electorate.record_snapshot(event.index, here)
         self._commit, self._commit_seen = event.index, here
         self._commit_max = max(self._commit_max, event.index)
         self._cluster.snapshot(log, event.image_digest, here)
@@ -256,7 +256,7 @@ class Replica:
 
     # --- disk ----------------------------------------------------------------------
 
-    def persisted(self, event: Persisted, here: Sighting) -> None:
+    def record_persist(self, event: Persisted, here: Sighting) -> None:
         if not self.tracked:
             return
         position = (event.last_index, event.last_term)
@@ -280,7 +280,7 @@ class Replica:
             self._written.popleft()
         self._make_durable(event.term, here)
 
-    def told_position(self, event: PositionTold, here: Sighting) -> None:
+    def record_sent_position(self, event: PositionTold, here: Sighting) -> None:
         if not self.tracked or self._is_durable(event):
             return
         self._report(
@@ -363,7 +363,7 @@ class Replica:
 
     # --- commit, apply, answer -------------------------------------------------------
 
-    def committed(self, event: Committed, here: Sighting) -> None:
+    def record_commit(self, event: Committed, here: Sighting) -> None:
         if not self.tracked:
             return
         if event.index < self._commit:
@@ -415,10 +415,10 @@ class Replica:
             )
         self._electorate.counts(self.last, here)
         own_disk = self._durable_term == term and holds(self._written[0], prefix)
-        self._cluster.decided(term, prefix, here, voters=self.voters, own_disk=own_disk)
+        self._cluster.record_decision(term, prefix, here, voters=self.voters, own_disk=own_disk)
 
-    def applied(self, event: Applied, here: Sighting) -> None:
-        self._cluster.applied(event, here)
+    def record_apply(self, event: Applied, here: Sighting) -> None:
+        self._cluster.record_apply(event, here)
         if event.index != self._applied + 1:
             self._report(
                 Invariant.STATE_MACHINE_SAFETY,
@@ -448,7 +448,7 @@ class Replica:
                 here,
             )
 
-    def answered(self, event: Answered, term: int, here: Sighting) -> None:
+    def record_answer(self, event: Answered, term: int, here: Sighting) -> None:
         if not self.tracked:
             return
         prefix = self._entry(event.index, event.term)
@@ -483,7 +483,7 @@ class Replica:
                 here,
             )
         if prefix is not None:
-            self._cluster.acknowledged(term, prefix, event, here)
+            self._cluster.record_acknowledgement(term, prefix, event, here)
 
     def _entry(self, index: int, term: int) -> Prefix | None:
         if 0 <= index <= self.last.index and self._log[index].term == term:

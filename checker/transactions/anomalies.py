@@ -28,7 +28,7 @@ from hearsay.checker.transactions.kernels import (
 from hearsay.checker.transactions.words import Words
 from hearsay.checker.verdict import Anomaly, Dependency
 from hearsay.histories.notation import describe_key
-from hearsay.histories.quantities import listed
+from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import FAILED, READ, TxnColumns
 
 _ADYA: Final = "Adya 1999"
@@ -126,8 +126,8 @@ class Finding:
         """
         weakest = weakest_of({model for kind in kinds for model in RULES_OUT[kind]})
         hit = [m for m in models if m not in weakest and not implied_by(m).isdisjoint(weakest)]
-        such_as = f", such as {listed(hit)}" if hit else ""
-        names = f"; also a case of {listed(kinds[1:])}" if len(kinds) > 1 else ""
+        such_as = f", such as {join_names(hit)}" if hit else ""
+        names = f"; also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
         return Anomaly(
             kind=self.kind,
             source=SOURCES.get(self.kind, _ADYA),
@@ -153,7 +153,7 @@ class Finding:
 
 def levels_broken(weakest: Sequence[str]) -> str:
     """Name the violated isolation levels, as in ``repeatable-read and all stronger levels``."""
-    return listed([*weakest, "all stronger levels"])
+    return join_names([*weakest, "all stronger levels"])
 
 
 def title_of(anomaly: str) -> str:
@@ -185,7 +185,7 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
     first, *_, missed = cycle.steps
     if [step.kind for step in cycle.steps].count(RW) == 1 and missed.kind == RW:
         reader, writer = name(missed.src), name(missed.dst)
-        what, _ = words.missed(missed, reader, "it" if reader == writer else writer)
+        what, _ = words.describe_miss(missed, reader, "it" if reader == writer else writer)
         if len(cycle.steps) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
         before = " before" if reader == writer else ", although that write preceded the read"
@@ -202,7 +202,10 @@ def _headline(cycle: Cycle, words: Words) -> str:
     """Say what happened in a cycle, with the processes and keys concerned."""
     missed = cycle.steps[-1]
     if cycle.name == "G-cursor" and len(cycle.steps) == 2:
-        key, seen = words.key(missed.key), words.seen(words.reads(missed.src, missed.key)[-1])
+        key, seen = (
+            words.key(missed.key),
+            words.describe_read(words.reads(missed.src, missed.key)[-1]),
+        )
         return (
             f"Lost update on {key}: {words.processes(missed.src)} read {seen} and wrote {key}, "
             f"without having seen what {words.processes(missed.dst)} wrote in between"
@@ -211,7 +214,7 @@ def _headline(cycle: Cycle, words: Words) -> str:
     if sentence.startswith("process "):
         return sentence
     keys = dict.fromkeys(words.key(step.key) for step in cycle.steps if step.key >= 0)
-    where = f" on {listed(tuple(keys))}" if keys else ""
+    where = f" on {join_names(tuple(keys))}" if keys else ""
     return f"{sentence} ({words.processes(*(step.src for step in cycle.steps))}{where})"
 
 
@@ -243,7 +246,7 @@ def vanishing(
                 pair = gone[0], row
                 saw = Step(src=gone[0], dst=row, kind=WR, key=observed[gone[0]])
                 shown = fractured.get((saw, key)) or Finding(
-                    kind=kind, txns=pair, sentence="", details=tuple(words.named(pair))
+                    kind=kind, txns=pair, sentence="", details=tuple(words.name_transactions(pair))
                 )
                 one, other = words.key(saw.key), words.key(key)
                 yield replace(
@@ -290,13 +293,13 @@ def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
     """Yield the findings that need no cycle search, such as aborted reads and lost updates."""
     reads = _Reads(inferred, words)
     yield from reads.of_bit(GARBAGE, reads.garbage)
-    yield from reads.of_bit(ABORTED, reads.aborted)
+    yield from reads.of_bit(ABORTED, reads.explain_aborted)
     yield from reads.of_bit(INTERMEDIATE, reads.intermediate)
     yield from reads.of_bit(INTERNAL, reads.internal)
     yield from reads.own_writes_missed()
     yield from reads.of_bit(FUTURE, reads.future)
     yield from reads.of_bit(INCOMPATIBLE, reads.incompatible)
-    yield from reads.of_bit(DISORDERED, reads.disordered)
+    yield from reads.of_bit(DISORDERED, reads.explain_disordered)
     yield from reads.duplicates()
     yield from _dirty_updates(inferred, words)
     yield from _lost_updates(inferred, words)
@@ -331,7 +334,7 @@ class _Reads:
 
     def _read(self, m: int, up_to: int | None = None) -> str:
         key = self._words.key(int(self._columns.key[m]))
-        return f"T1 read {key} -> {self._words.seen(m, up_to)}"
+        return f"T1 read {key} -> {self._words.describe_read(m, up_to)}"
 
     def _seen(self, m: int) -> list[int]:
         return [int(v) for v in self._columns.seen[slice(*self._columns.seen_offset[m : m + 2])]]
@@ -344,7 +347,7 @@ class _Reads:
             kind=kind,
             txns=rows,
             sentence=sentence,
-            details=tuple(self._words.named(rows, {int(self._columns.key[m])})),
+            details=tuple(self._words.name_transactions(rows, {int(self._columns.key[m])})),
             headline=headline,
         )
 
@@ -357,7 +360,7 @@ class _Reads:
         sentence = f"{self._read(m, version)}, but {why}"
         return self._finding(m, "garbage-read", (self._row(m),), sentence)
 
-    def aborted(self, m: int) -> Finding:
+    def explain_aborted(self, m: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
         version, row = next(
             (v, self._row(int(writer[v])))
@@ -420,11 +423,12 @@ class _Reads:
             m,
             "incompatible-order",
             (self._row(m), self._row(other)),
-            f"{self._read(m, one)}, but T2 read {self._words.seen(other, two)}: the two lists "
+            f"{self._read(m, one)}, but T2 read {self._words.describe_read(other, two)}:"
+            " the two lists "
             f"first differ at position {place}",
         )
 
-    def disordered(self, m: int) -> Finding:
+    def explain_disordered(self, m: int) -> Finding:
         key, row = int(self._columns.key[m]), self._row(m)
         own = self._words.writes(row, key)
         later = int(self._columns.argument[m])
@@ -437,7 +441,7 @@ class _Reads:
             "incompatible-order",
             (row, self._row(other)),
             f"T1 appended {one} to {self._words.key(key)} and then {two}, but T2 read "
-            f"{self._words.seen(other, later)}: {two} {wrong} {one}",
+            f"{self._words.describe_read(other, later)}: {two} {wrong} {one}",
         )
 
     def duplicates(self) -> Iterator[Finding]:
@@ -484,8 +488,8 @@ def _dirty_updates(inferred: Inferred, words: Words) -> Iterator[Finding]:
             kind="dirty-update",
             txns=rows,
             sentence=f"T1 failed, but others built upon the {words.value(version)} that it had "
-            f"appended to {words.key(int(key))}: T2 read {words.seen(read, version)}",
-            details=tuple(words.named(rows, {int(key)})),
+            f"appended to {words.key(int(key))}: T2 read {words.describe_read(read, version)}",
+            details=tuple(words.name_transactions(rows, {int(key)})),
         )
 
 
@@ -496,7 +500,7 @@ def _lost_updates(inferred: Inferred, words: Words) -> Iterator[Finding]:
         versions = len(columns.values)
         initial = slot >= versions
         key = int(slot) - versions if initial else int(columns.version_key[slot])
-        read = words.seen(words.reads(int(one), key)[-1])
+        read = words.describe_read(words.reads(int(one), key)[-1])
         rows = (int(one), int(other))
         name, said = words.key(key), [words.wrote(row, key) for row in rows]
         who = [words.processes(row) for row in rows]
@@ -508,7 +512,7 @@ def _lost_updates(inferred: Inferred, words: Words) -> Iterator[Finding]:
             txns=rows,
             sentence=f"T1 and T2 both read {name} -> {read}, then T1 {said[0]} and T2 {said[1]}: "
             f"one of them changed {name} without having seen what the other wrote{more}",
-            details=tuple(words.named(rows, {key})),
+            details=tuple(words.name_transactions(rows, {key})),
             headline=f"Lost update on {name}: {who[0]} {said[0]} and "
             f"{who[1]} {said[1]}, but both had read {read}",
         )

@@ -37,7 +37,7 @@ from hearsay.checker.transactions.checker import (
 )
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
-from hearsay.checker.transactions.cycles.telling import told
+from hearsay.checker.transactions.cycles.telling import simplify_cycles
 from hearsay.checker.transactions.inference.base import Inferred, distinct, writing
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
@@ -49,10 +49,10 @@ from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
 from hearsay.checker.transactions.sessions import broken_guarantees
 from hearsay.checker.transactions.words import Words
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict, concluded
+from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import NOTHING
 from hearsay.histories.history import History
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
@@ -173,7 +173,7 @@ def judge(
         if tries_left <= 0 or budget.deadline():
             raise TimeoutError
         # Different decisions often give the same history: cache results, and charge less for hits.
-        some = ambiguity.resolved(decided)
+        some = ambiguity.resolve(decided)
         parts = some.offset, some.key, some.argument, some.seen_offset, some.seen
         digest = blake2b(b"".join(part.tobytes() for part in parts)).digest()
         tries_left -= 0.1 if digest in known else 1
@@ -187,14 +187,14 @@ def judge(
     with suppress(TimeoutError):
         if (found := ambiguity.search(holds, {})) is not None:
             # Another choice of writers may satisfy the stronger models that this one breaks.
-            guessed = _judged(ambiguity.resolved(found), kind, models, budget, assumed)
+            guessed = _judged(ambiguity.resolve(found), kind, models, budget, assumed)
             return replace(guessed, kinds=judgement.kinds, ruled_out=judgement.ruled_out)
         always = frozenset.intersection(*(frozenset(ruled_out) for ruled_out, _ in broken))
         if kind.lists:  # The search assumed that all reads of a list agree on its order.
             always &= frozenset(ruled_out_by(["incompatible-order"]))
         if ambiguity.is_complete and not always.isdisjoint(models):
             _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
-            shown = _judged(ambiguity.resolved(mildest), kind, models, budget, assumed)
+            shown = _judged(ambiguity.resolve(mildest), kind, models, budget, assumed)
             caveat = " (values were written repeatedly; invalid no matter which write was read)"
             return replace(
                 shown,
@@ -202,7 +202,8 @@ def judge(
                 findings=tuple(replace(f, sentence=f.sentence + caveat) for f in shown.findings),
             )
     reads = (
-        f"the check left out {counted(len(distinct(ambiguity.read)), 'read')} with no clear writer"
+        f"the check left out {format_count(len(distinct(ambiguity.read)), 'read')}"
+        " with no clear writer"
     )
     return replace(judgement, ambiguous=f"{judgement.ambiguous}: {reads}")
 
@@ -239,7 +240,10 @@ def _judged(
         wanted=models if explains else (),
         deadline=budget.deadline,
     )
-    findings = [*simple, *(of_cycle(cycle, words) for cycle in told(cycles.found, columns))]
+    findings = [
+        *simple,
+        *(of_cycle(cycle, words) for cycle in simplify_cycles(cycles.found, columns)),
+    ]
     if any(finding.kind == "fractured-read" for finding in findings):
         vanished = vanishing(inferred, words, rows, tuple(findings), lists=kind.lists)
         findings += islice(vanished, EXAMPLES_MAX)
@@ -369,7 +373,7 @@ def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) ->
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
     answered = int(np.count_nonzero(columns.outcome == OK))
     share = f"{answered:,} of {len(columns.index):,} transactions answered"
-    return concluded((), _observed(columns), f"{share}{summary and '; but '}{summary}")
+    return conclude((), _observed(columns), f"{share}{summary and '; but '}{summary}")
 
 
 def _observed(columns: TxnColumns) -> Observations:
@@ -384,12 +388,12 @@ def _observed(columns: TxnColumns) -> Observations:
     if any(map(columns.values.count, NOTHING)):  # Some versions stand for "nothing is there".
         nothing = [version for version, value in enumerate(columns.values) if value in NOTHING]
         tells &= ~np.isin(columns.seen, nothing)
-    told = np.diff(np.concatenate([[0], np.cumsum(tells)])[columns.seen_offset])
+    informative = np.diff(np.concatenate([[0], np.cumsum(tells)])[columns.seen_offset])
     outcome = np.repeat(columns.outcome, np.diff(columns.offset))
     written = np.array([value is not None for value in columns.initial], dtype=np.bool_)
     written[columns.key[(columns.f == WRITE) & (outcome != FAILED)]] = True
     answered = (columns.f == READ) & (outcome == OK)
-    used = int(np.count_nonzero(answered & ((told > 0) | written[columns.key])))
+    used = int(np.count_nonzero(answered & ((informative > 0) | written[columns.key])))
     return Observations(used=used, what="reads that revealed state")
 
 

@@ -110,7 +110,7 @@ class Ambiguity:
             (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers
         )
 
-    def resolved(self, decided: Decisions) -> TxnColumns:
+    def resolve(self, decided: Decisions) -> TxnColumns:
         """Return a copy of the history in which each ambiguous read saw the write guessed for it.
 
         Writes of equal values get distinct version numbers. Reads without a guess in ``decided``

@@ -84,7 +84,7 @@ def broken_guarantees(
                         kind=f"{guarantee}-violation",
                         txns=(before, row),
                         sentence=f"process {process} executed T1 and then T2, {what}",
-                        details=tuple(words.named((before, row))),
+                        details=tuple(words.name_transactions((before, row))),
                     )
 
 

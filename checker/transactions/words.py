@@ -11,7 +11,7 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, RW, WR, WW, WW_INFERRED
 from hearsay.histories.notation import clock_for_times, describe_key, describe_value
 from hearsay.histories.op import Nanos
-from hearsay.histories.quantities import listed
+from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
 _LIST_SHOWN: Final = 12
@@ -53,7 +53,7 @@ class Words:
             return steps
         return f"{steps} ({'failed' if columns.outcome[row] == FAILED else 'unknown'})"
 
-    def labelled(self, row: int, keys: Container[int] | None = None) -> str:
+    def label(self, row: int, keys: Container[int] | None = None) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
         return f"op {op}, process {process}: {self.txn(row, keys)}"
@@ -61,7 +61,7 @@ class Words:
     def processes(self, *rows: int) -> str:
         """Name the processes of transactions: ``process 3``, ``processes 0, 3 and 1``."""
         names = tuple(dict.fromkeys(str(self._columns.process[row]) for row in rows))
-        return f"{'process' if len(names) == 1 else 'processes'} {listed(names)}"
+        return f"{'process' if len(names) == 1 else 'processes'} {join_names(names)}"
 
     def micro_of(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
@@ -72,7 +72,11 @@ class Words:
         if columns.f[m] != READ:
             verb = "append" if self._lists else "write"
             return f"{verb} {key} {self.value(int(columns.argument[m]))}"
-        return f"read {key} -> {self.seen(m)}" if columns.outcome[row] == OK else f"read {key}"
+        return (
+            f"read {key} -> {self.describe_read(m)}"
+            if columns.outcome[row] == OK
+            else f"read {key}"
+        )
 
     def key(self, key: int) -> str:
         """Return a key's name for use in a sentence: "x", but "key 3", lest 3 look like a value."""
@@ -82,7 +86,7 @@ class Words:
     def value(self, version: int) -> str:
         return describe_value(self._columns.values[version])
 
-    def seen(self, m: int, up_to: int | None = None) -> str:
+    def describe_read(self, m: int, up_to: int | None = None) -> str:
         """Describe what the read with micro-operation index ``m`` saw: ``[1 2]``, ``3``, ``nil``.
 
         A long list loses its beginning. ``up_to`` is the version ID of an element of interest; at
@@ -153,7 +157,7 @@ class Words:
             if columns.key[before] != key:
                 continue
             if columns.f[before] == READ:
-                said.insert(0, f"read {self.key(key)} -> {self.seen(before)}")
+                said.insert(0, f"read {self.key(key)} -> {self.describe_read(before)}")
                 break
             verb = "appended" if self._lists else "written"
             said.insert(0, f"{verb} {self.value(int(columns.argument[before]))}")
@@ -191,7 +195,7 @@ class Words:
         if step.kind == WR:
             return begin + self._read_from(step, one, other)
         if step.kind == RW:
-            return begin + "".join(self.missed(step, one, other))
+            return begin + "".join(self.describe_miss(step, one, other))
         if step.kind == PROCESS:
             return f"{begin}process {self._columns.process[step.src]} executed {one}, then {other}"
         ended, began = self._columns.completed[step.src], self._columns.invoked[step.dst]
@@ -238,10 +242,10 @@ class Words:
                 if self._lists:
                     last = "last element" if version == self.last_seen(m) else self.value(version)
                     whose = f"whose {last} was appended by {one}"
-                return f"{other} read {self.key(step.key)} -> {self.seen(m)}, {whose}"
+                return f"{other} read {self.key(step.key)} -> {self.describe_read(m)}, {whose}"
         raise AssertionError(f"no read justifies the wr edge {step}")
 
-    def missed(self, step: Step, one: str, other: str) -> tuple[str, str]:
+    def describe_miss(self, step: Step, one: str, other: str) -> tuple[str, str]:
         """Return two phrases for an rw edge: which write the read missed, and how that is known.
 
         ``one`` is the name to use for the reader, ``other`` that for the writer.
@@ -250,7 +254,7 @@ class Words:
         key = self.key(step.key)
         for m in self.reads(step.src, step.key):
             version = self.last_seen(m)
-            read = f"{one} read {key} -> {self.seen(m)}"
+            read = f"{one} read {key} -> {self.describe_read(m)}"
             if self._lists:
                 at = int(self._inferred.position[version]) if version >= 0 else -1
                 missed = [v for v in later if self._inferred.position[v] > at]
@@ -273,22 +277,26 @@ class Words:
     def _witness(self, key: int, version: int) -> str:
         m = int(self._inferred.longest[key])
         op = self._columns.index[self._inferred.writes.txn_of[m]]
-        return f"the read of {self.key(key)} -> {self.seen(m, version)} in op {op}"
+        return f"the read of {self.key(key)} -> {self.describe_read(m, version)} in op {op}"
 
     def _has_read(self, row: int, key: int, version: int) -> bool:
         return any(self.last_seen(m) == version for m in self.every_read(row, key))
 
-    def named(self, rows: Iterable[int], keys: Container[int] | None = None) -> Iterator[str]:
+    def name_transactions(
+        self, rows: Iterable[int], keys: Container[int] | None = None
+    ) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 
         For long transactions, show only the steps on ``keys``, if these are given.
         """
         for number, row in enumerate(rows, start=1):
-            yield f"T{number} = {self.labelled(row, keys)}"
+            yield f"T{number} = {self.label(row, keys)}"
 
     def cycle(self, steps: Sequence[Step]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""
-        yield from self.named((step.src for step in steps), {step.key for step in steps})
+        yield from self.name_transactions(
+            (step.src for step in steps), {step.key for step in steps}
+        )
         name = {step.src: f"T{number}" for number, step in enumerate(steps, start=1)}
         for step in steps[:-1]:
             yield self.dependency(step, (name[step.src], name[step.dst]))

@@ -44,7 +44,7 @@ RUN = Task(
 def example_report() -> str:
     """Simulate a cluster with a planted bug, and return its report."""
     plan = RUN.plan()
-    record = record_of(plan.config, RUN.command(), (), 0, world=plan.world)
+    record = record_of(plan.options, RUN.command(), (), 0, world=plan.world)
     with TemporaryDirectory() as folder:
         store = RunStore(Path(folder))
         run = write_run(store, record, simulate(plan))

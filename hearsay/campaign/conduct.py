@@ -14,7 +14,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from hearsay.campaign.groups import Group, grouped, to_run_again, to_shrink
+from hearsay.campaign.groups import Group, group_findings, to_run_again, to_shrink
 from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
@@ -132,14 +132,14 @@ class Conductor:
             self._do("canary", self._canary())
             waiting = undone(self.tasks, self.findings)
             self._do("runs", self._runs(waiting), len(waiting))
-            while items := self._to_look_into(grouped(self.findings)):
+            while items := self._to_look_into(group_findings(self.findings)):
                 self._do("examining failures", self._in_time(items), len(items))
         except KeyboardInterrupt:
             return Ending.INTERRUPTED
         return Ending.BUDGET_SPENT if self._skipped else Ending.COMPLETE
 
     def groups(self) -> list[Group]:
-        return grouped(self.findings)
+        return group_findings(self.findings)
 
     def _do(self, doing: str, items: Iterable[Item], total: int = 1) -> None:
         self._watcher.began(doing, total)
@@ -203,7 +203,7 @@ class Conductor:
         """Return the seconds to reserve for shrinking and repeating the failures found so far."""
         if self.spec.budget.seconds is None:
             return 0.0
-        groups = [group for group in grouped(self._failures()) if group.proven]
+        groups = [group for group in group_findings(self._failures()) if group.proven]
         needed = sum(
             self.spec.budget.shrink_seconds
             + self.spec.budget.reruns * self.tasks[group.first.task].expected_seconds

@@ -15,7 +15,7 @@ from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import Item, WorkerSettings, failed, perform
+from hearsay.campaign.work import Item, WorkerSettings, failure_record, perform
 from hearsay.errors import EnvironmentFailure
 
 CONNECT_SECONDS: Final = 20
@@ -107,7 +107,7 @@ class DaskWorkers:
                 return record
             case KilledWorker() as lost:
                 # Dask tried the item on several workers, and each of them died.
-                return failed(item, str(lost), 0.0)
+                return failure_record(item, str(lost), 0.0)
             case error:
                 raise error
 

@@ -84,7 +84,7 @@ class Group:
         return frozenset(needed) <= frozenset(failure.faults)
 
 
-def grouped(findings: Findings) -> list[Group]:
+def group_findings(findings: Findings) -> list[Group]:
     """Group all failed runs: proven violations first, then the largest groups."""
     groups: dict[str, list[Group]] = {}
     failures = [ran for ran in findings.ran.values() if ran.has_failed]

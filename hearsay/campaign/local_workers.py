@@ -6,11 +6,11 @@ from collections.abc import Callable
 from functools import partial
 
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import Item, WorkerSettings, failed, perform
-from hearsay.workers import Crew
+from hearsay.campaign.work import Item, WorkerSettings, failure_record, perform
+from hearsay.workers import Pool
 
 
-class LocalWorkers(Crew[Item, Record]):
+class LocalWorkers(Pool[Item, Record]):
     """A pool of ``jobs`` worker processes.
 
     A worker that dies or takes too long is replaced, and its item fails.
@@ -23,7 +23,7 @@ class LocalWorkers(Crew[Item, Record]):
         super().__init__(
             partial(perform, place),
             jobs,
-            lost=lambda item, why: failed(item, why, 0.0),
+            lost=lambda item, why: failure_record(item, why, 0.0),
             seconds_max=place.budget.task_seconds,
             meanwhile=meanwhile,
         )

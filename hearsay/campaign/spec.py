@@ -135,7 +135,7 @@ def read_spec(path: Path) -> tuple[Spec, str]:
         BadInput: The file cannot be read or is wrong; the message names file, line and field.
     """
     file = TomlFile(path)
-    spec = file.decoded(Spec)
+    spec = file.decode(Spec)
     spec = spec if spec.name else replace(spec, name=path.stem)
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)

@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.driver.planning import live_options, plan_faults, scheduled
+from hearsay.driver.planning import apply_schedule, live_options, plan_faults
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
-from hearsay.runs.options import RunOptions, as_arguments, spelled
+from hearsay.runs.options import RunOptions, as_arguments, spell_options
 from hearsay.systems.file import prepare
 
 LIVE_OVERHEAD_S: Final = 12.0
@@ -33,13 +33,17 @@ class Task(Struct, frozen=True, kw_only=True):
     seed: int
     given: dict[str, Any]
 
+    def __post_init__(self) -> None:
+        if "options" in self.given:  # Older records have this field under its former name.
+            self.given["workload_options"] = self.given.pop("options")
+
     @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
         world = "live" if self.live else "simulated"
         workload = self.given.get("workload") or ("register" if self.live else "any")
         others = {name: value for name, value in self.given.items() if name != "workload"}
-        words = [f"{option.name}={text}" for option, text in spelled(others)]
+        words = [f"{option.name}={text}" for option, text in spell_options(others)]
         return " ".join((world, workload, *words, f"seed={self.seed}"))
 
     @property
@@ -47,9 +51,9 @@ class Task(Struct, frozen=True, kw_only=True):
         """Return a rough estimate of the run's duration, in seconds."""
         if not self.live:
             return SIMULATED_S
-        return scheduled(RunOptions(seed=self.seed, **self.given)).time_s + LIVE_OVERHEAD_S
+        return apply_schedule(RunOptions(seed=self.seed, **self.given)).time_s + LIVE_OVERHEAD_S
 
-    def config(self) -> RunOptions:
+    def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if an option is wrong."""
         assert self.live, self
         return live_options(self.seed, self.given)
@@ -62,7 +66,7 @@ class Task(Struct, frozen=True, kw_only=True):
     def command(self) -> str:
         """Return the command line that makes this run outside the campaign."""
         if self.live:
-            return self.config().command()
+            return self.options().command()
         seeds = f"{self.seed}..{self.seed}"
         words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
         return shlex.join(words)
@@ -72,5 +76,5 @@ class Task(Struct, frozen=True, kw_only=True):
         if not self.live:
             self.plan()
         else:
-            config = self.config()
-            prepare(config, plan_faults(config))
+            options = self.options()
+            prepare(options, plan_faults(options))

@@ -22,14 +22,19 @@ from hearsay.errors import EnvironmentFailure, HarnessError
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.errors import HistoryError
-from hearsay.judged_run import JudgedRun, judged_live, judged_simulated
 from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.bug_hunt import anomalies, plan_of
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
-from hearsay.lab.shrinking.regression import Regression, pytest_file, shrunk, write_regression
+from hearsay.lab.shrinking.regression import (
+    Regression,
+    pytest_file,
+    shrink_to_regression,
+    write_regression,
+)
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.report.from_run import store_verdict
+from hearsay.run_and_judge import JudgedRun, run_and_judge_live, run_and_judge_simulated
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.verdict_file import sentence, word
@@ -118,12 +123,12 @@ def perform(place: WorkerSettings, item: Item) -> Record:
             case _:
                 assert_never(item)
     except (HarnessError, HistoryError, OSError) as error:
-        return failed(item, f"{error}", _seconds(clock))
+        return failure_record(item, f"{error}", _seconds(clock))
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
-        return failed(item, _crash(error), _seconds(clock))
+        return failure_record(item, _crash(error), _seconds(clock))
 
 
-def failed(item: Item, problem: str, seconds: float) -> Record:
+def failure_record(item: Item, problem: str, seconds: float) -> Record:
     """Return the record of an item that could not be performed; ``problem`` says why."""
     match item:
         case Run(task=task):
@@ -165,14 +170,14 @@ def _crash(error: Exception) -> str:
 def _do(place: WorkerSettings, task: Task) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
-        return judged_live(
+        return run_and_judge_live(
             _store(place),
-            task.config(),
+            task.options(),
             check_seconds=seconds,
             keep_valid=keep,
             campaign=place.campaign,
         )
-    return judged_simulated(
+    return run_and_judge_simulated(
         _store(place),
         simulate(task.plan()),
         task.command(),
@@ -229,10 +234,10 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
             if item.task.live
             else "the run did not fail in the same way when repeated, so it is not deterministic"
         )
-        return failed(item, why, _seconds(clock))
-    regression = shrunk(plan, lambda: _judging(place), lambda: spent() or is_late())
+        return failure_record(item, why, _seconds(clock))
+    regression = shrink_to_regression(plan, lambda: _judging(place), lambda: spent() or is_late())
     if regression is None:
-        return failed(item, "no smaller run was found in time", _seconds(clock))
+        return failure_record(item, "no smaller run was found in time", _seconds(clock))
     run = _store_shrunk(place, item, regression)
     return Shrunk(
         task=item.task.number,
@@ -263,7 +268,7 @@ def _store_shrunk(place: WorkerSettings, item: Shrink, regression: Regression) -
     """Store the shrunk run together with its regression test."""
     store, plan = _store(place), regression.plan
     record = record_of(
-        regression.config,
+        regression.options,
         f"hearsay shrink {item.run.rpartition('/')[2]}",
         (),
         0,

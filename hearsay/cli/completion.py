@@ -60,9 +60,9 @@ def complete_bug(incomplete: str) -> Completions:
 
 def complete_system(incomplete: str) -> Completions:
     """Return the databases that Hearsay knows, and the Python files in the current directory."""
-    from hearsay.systems.file import bundled
+    from hearsay.systems.file import bundled_systems
 
-    names = [*bundled(), *sorted(path.name for path in Path().glob("*.py"))]
+    names = [*bundled_systems(), *sorted(path.name for path in Path().glob("*.py"))]
     return [name for name in names if name.startswith(incomplete)]
 
 
@@ -78,7 +78,7 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "bug": complete_bug,
     "system": complete_system,
     "reads": one_of("runs.resolve:READS"),
-    "condition": one_of("judging.question:CONDITIONS"),
+    "condition": one_of("judging.check_spec:CONDITIONS"),
     "consistency-model": one_of("checker.consistency_models:IMPLIES"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

@@ -19,9 +19,9 @@ from hearsay.cli.words import (
     rows_of,
 )
 from hearsay.exit_codes import ExitCode, of_verdict
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import Analysis
-from hearsay.lab.cli.planted_bug import styled
+from hearsay.lab.cli.planted_bug import style_verdict
 from hearsay.report.from_run import store_verdict
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import sentence
@@ -49,7 +49,7 @@ def conclude(
     counts += [] if is_invalid else reason_lines(reasons_of(analysis.history))
     vain = list(fault_lines(analysis.events, 1 if is_invalid else FAULTS_MAX))
     warnings = [f"warning: {warning}" for warning in analysis.warnings]
-    said, style = styled(verdict, sentence(verdict), analysis.record.config.bug)
+    said, style = style_verdict(verdict, sentence(verdict), analysis.record.options.bug)
     if is_invalid:
         vain, said = [in_rows(line, 1, width) for line in vain], in_rows(said, 4, width)
     unsaved = [f"The verdict was not saved: {stored.unsaved}"] if stored.unsaved else []
@@ -75,8 +75,8 @@ def _statistics_line(analysis: Analysis) -> str:
     counts = analysis.stats.counts
     outage = max((window.length for window in analysis.stats.unavailable), default=0)
     unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
-    faults = counted(len(analysis.history.suffered), "fault")
+    faults = format_count(len(analysis.history.suffered), "fault")
     return (
-        f"{counted(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
+        f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown; {faults}{unanswered}"
     )

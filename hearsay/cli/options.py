@@ -209,7 +209,7 @@ def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
     # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
     described = option.help
     if live and option.default:
-        described += f"  [default: {option.typed(option.default)}]"
+        described += f"  [default: {option.format_value(option.default)}]"
     kind = bool if option.type is bool else option.typed_as | None
     shown = typer.Option(
         f"--{option.name}",

@@ -24,8 +24,8 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
 from hearsay.histories.op import SECOND, Nanos
-from hearsay.histories.quantities import counted
-from hearsay.report.wording import shortened, visible
+from hearsay.histories.quantities import format_count
+from hearsay.report.wording import shorten, visible
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 FAULTS_MAX: Final = 10
@@ -68,7 +68,7 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
     for outcome in ("failed", "unknown"):
         alike = [reason for reason in reasons if reason.outcome == outcome]
         for reason in alike[:_REASONS_MAX]:
-            yield f"  {reason.count:,} {outcome}: {shortened(reason.text, _WIDTH_MAX // 2)}"
+            yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _WIDTH_MAX // 2)}"
         if rest := sum(reason.count for reason in alike[_REASONS_MAX:]):
             yield f"  {rest:,} {outcome} for other reasons"
 
@@ -76,9 +76,9 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
 def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterator[str]:
     """Yield a line for each planned fault that had no effect, with the reason."""
     vain = [fault.story for fault in fates(events) if fault.effect is False]
-    yield from (f"  {shortened(story, _WIDTH_MAX)}" for story in vain[:shown_max])
+    yield from (f"  {shorten(story, _WIDTH_MAX)}" for story in vain[:shown_max])
     if len(vain) > shown_max:
-        yield f"  ... and {counted(len(vain) - shown_max, 'more fault')} had no effect"
+        yield f"  ... and {format_count(len(vain) - shown_max, 'more fault')} had no effect"
 
 
 def rows_of(lines: Iterable[str], width: int) -> int:
@@ -201,7 +201,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     for line in anomaly.details[:details_max]:
         yield _shortened(f"    {line}")
     if len(anomaly.details) > details_max:
-        yield f"    ... and {counted(len(anomaly.details) - details_max, 'more line')}"
+        yield f"    ... and {format_count(len(anomaly.details) - details_max, 'more line')}"
 
 
 def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
@@ -228,7 +228,7 @@ def _evidence_lines(
     for index in first:
         yield f"    op {index}: {describe_op(history.op(index), clock)}"
     if left_out:
-        yield f"    ... {counted(left_out, 'more operation')}, then"
+        yield f"    ... {format_count(left_out, 'more operation')}, then"
     for index in last:
         yield f"    op {index}: {describe_op(history.op(index), clock)}"
 

@@ -7,7 +7,7 @@ Laws:
 
 1.  A call is journaled before it is sent.  Its recorded start is never later, and its recorded
     end never earlier, than the real one.
-2.  The caller reports completions (``completed``) before it asks for new calls (``poll``).
+2.  The caller reports completions (``record_completion``) before it asks for new calls (``poll``).
 3.  A process has at most one call in flight.  Each of the ``concurrency`` workers acts as one
     process at a time.  It retires its process p after an indeterminate call, or after
     ``reconnect_ops`` ok or failed calls.  It then becomes process p + ``concurrency``, with a fresh
@@ -207,7 +207,9 @@ class Driver:
             self._effects.append(WaitUntil(self._next_time()))
         return self._taken()
 
-    def completed(self, process: ProcessId, outcome: Outcome, now: Nanos) -> tuple[Effect, ...]:
+    def record_completion(
+        self, process: ProcessId, outcome: Outcome, now: Nanos
+    ) -> tuple[Effect, ...]:
         """Record the outcome of a call; if the call has timed out, it stays indeterminate."""
         self._advance(now)
         waiting = self._in_flight.get(process)
@@ -216,26 +218,26 @@ class Driver:
         self._end(process, waiting, outcome if now < waiting.deadline else self._overdue())
         return self._taken()
 
-    def injected(
+    def record_injection(
         self, fault: int, kind: str, nodes: tuple[str, ...], detail: str, now: Nanos
     ) -> tuple[Effect, ...]:
         """Record that a fault has begun, and what it does to which nodes."""
-        self._fault_told(now)
+        self._on_fault_reported(now)
         self._faults_held.add(fault)
         time = self._faults[fault]
         heapq.heappush(self._undo_due, (Nanos(self._start + time.at + time.duration), fault))
         self._journal(FaultBegan(time=now, fault=fault, kind=kind, nodes=nodes, detail=detail))
         return self._taken()
 
-    def missed(self, fault: int, why: str, now: Nanos) -> tuple[Effect, ...]:
+    def record_miss(self, fault: int, why: str, now: Nanos) -> tuple[Effect, ...]:
         """Note that a fault could not be injected, and why."""
-        self._fault_told(now)
+        self._on_fault_reported(now)
         self._miss(fault, why)
         return self._taken()
 
-    def noted(self, text: str, now: Nanos) -> tuple[Effect, ...]:
+    def record_note(self, text: str, now: Nanos) -> tuple[Effect, ...]:
         """Record that an ``Undo`` failed; ``text`` goes into the journal as a note."""
-        self._fault_told(now)
+        self._on_fault_reported(now)
         self._note(text)
         return self._taken()
 
@@ -243,11 +245,11 @@ class Driver:
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
         """Record that a fault was undone; ``effect`` is whether it did anything, or ``None``."""
-        self._fault_told(now)
+        self._on_fault_reported(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()
 
-    def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
+    def record_healing(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
         """Record that healing has ended all active faults; ``evidence`` says what was done."""
         self._advance(now)
         for fault in sorted(self._faults_held):
@@ -255,7 +257,7 @@ class Driver:
         self._step_done |= self._phase is Phase.HEALING
         return self._taken()
 
-    def probed(self, problem: str | None, now: Nanos) -> tuple[Effect, ...]:
+    def record_probe(self, problem: str | None, now: Nanos) -> tuple[Effect, ...]:
         """Record the result of a connectivity probe; ``problem`` is ``None`` if all links work."""
         self._advance(now)
         if problem not in (None, self._unconnected):
@@ -266,7 +268,7 @@ class Driver:
             self._ask_at = Nanos(now + RETRY_INTERVAL)
         return self._taken()
 
-    def settled(
+    def record_settling(
         self, settled: bool, detail: str, now: Nanos, waits: tuple[Wait, ...] = ()
     ) -> tuple[Effect, ...]:
         """Record whether the nodes agreed on leader and log by the deadline (event ``Settled``).
@@ -452,7 +454,7 @@ class Driver:
                 self._effects.append(Inject(number))
                 self._fault_pending = True
 
-    def _fault_told(self, now: Nanos) -> None:
+    def _on_fault_reported(self, now: Nanos) -> None:
         self._advance(now)
         self._fault_pending = False
 

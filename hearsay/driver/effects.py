@@ -38,7 +38,7 @@ class CloseClient:
 
 @dataclass(frozen=True, slots=True)
 class Dispatch:
-    """A request to send ``call`` to the system, and to pass the outcome to ``Driver.completed``."""
+    """A request to send ``call`` to the system, and to call ``Driver.record_completion``."""
 
     process: ProcessId
     call: Call
@@ -46,33 +46,33 @@ class Dispatch:
 
 @dataclass(frozen=True, slots=True)
 class Inject:
-    """Inject a scheduled fault, then call ``Driver.injected``, or ``Driver.missed`` on failure."""
+    """Inject a fault, then call ``Driver.record_injection``, or ``record_miss`` on failure."""
 
     fault: int
 
 
 @dataclass(frozen=True, slots=True)
 class Undo:
-    """Undo a fault, then call ``Driver.undone``; on failure, pass the error to ``Driver.noted``."""
+    """Undo a fault, then call ``Driver.undone``; pass any error to ``Driver.record_note``."""
 
     fault: int
 
 
 @dataclass(frozen=True, slots=True)
 class HealCluster:
-    """Undo every fault and start every node, then call ``Driver.healed``."""
+    """Undo every fault and start every node, then call ``Driver.record_healing``."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeConnectivity:
-    """Check whether all links work and all nodes answer; pass the result to ``Driver.probed``."""
+    """Check whether all links work and all nodes answer; then call ``Driver.record_probe``."""
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitSettled:
     """Wait for all nodes to agree on one leader and one log, but not beyond the time ``until``.
 
-    Pass the result to ``Driver.settled``.
+    Pass the result to ``Driver.record_settling``.
     """
 
     until: Nanos

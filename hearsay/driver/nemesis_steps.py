@@ -74,7 +74,7 @@ class NemesisSteps:
                             await self._undo(number)
                 evidence = await self._heal()
                 self._injected.clear()
-                self._obey(self._driver.healed(evidence, self._now()))
+                self._obey(self._driver.record_healing(evidence, self._now()))
             case _:
                 assert_never(step)
 
@@ -84,15 +84,19 @@ class NemesisSteps:
             async with self._patience():
                 done = await inject(fault, self._system, self._rng, self._injected.values())
         except NobodyToHit as left:
-            self._obey(self._driver.missed(number, f"left out: {left}", self._now()))
+            self._obey(self._driver.record_miss(number, f"left out: {left}", self._now()))
         except OutOfControl:
             raise
         except _MISSES as error:
-            self._obey(self._driver.missed(number, f"failed: {_told(error)}", self._now()))
+            self._obey(
+                self._driver.record_miss(number, f"failed: {_format_error(error)}", self._now())
+            )
         else:
             self._injected[number] = done
-            told = self._driver.injected(number, done.kind, done.nodes, done.detail, self._now())
-            self._obey(told)
+            effects = self._driver.record_injection(
+                number, done.kind, done.nodes, done.detail, self._now()
+            )
+            self._obey(effects)
 
     async def _undo(self, number: int) -> None:
         """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
@@ -105,7 +109,9 @@ class NemesisSteps:
             raise
         except _MISSES as error:
             self._obey(
-                self._driver.noted(f"undoing fault {number} failed: {_told(error)}", self._now())
+                self._driver.record_note(
+                    f"undoing fault {number} failed: {_format_error(error)}", self._now()
+                )
             )
         else:
             del self._injected[number]
@@ -116,14 +122,14 @@ class NemesisSteps:
             async with self._patience():
                 return await heal_all(self._system)
         except TimeoutError as error:
-            return f"healing failed: {_told(error)}"
+            return f"healing failed: {_format_error(error)}"
         except ExceptionGroup as group:
             for each in group.exceptions:
                 if isinstance(each, OutOfControl) or not isinstance(each, _MISSES):
                     raise each from each.__cause__
-            return f"healing failed: {'; '.join(map(_told, group.exceptions))}"
+            return f"healing failed: {'; '.join(map(_format_error, group.exceptions))}"
 
 
-def _told(error: BaseException) -> str:
+def _format_error(error: BaseException) -> str:
     """Return the message of ``error``; a timeout has none, so fall back on "it took too long"."""
     return str(error) or "it took too long"

@@ -36,7 +36,7 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""The driver waits this much longer for a call than the client of Hearsay's own cluster does.
+"""The driver waits this much longer for a call than the client of the built-in cluster does.
 
 So the client times out first, and its more informative error goes into the history.
 """
@@ -49,7 +49,7 @@ FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 
 
 def plan_faults(
-    config: RunOptions, *, pace: Pace | None = None, leader_first: bool = True
+    options: RunOptions, *, pace: Pace | None = None, leader_first: bool = True
 ) -> Schedule:
     """Return the schedule of faults for a run, drawn from its seed or read from its file.
 
@@ -57,16 +57,16 @@ def plan_faults(
         BadInput: A kind of fault is unknown, or impossible in this cluster or time; or the
             schedule file is wrong.
     """
-    if config.schedule is not None:
-        return load_schedule(config.schedule, node_names(config))
-    kinds, at_once = _kinds(config), config.at_once
+    if options.schedule is not None:
+        return load_schedule(options.schedule, node_names(options))
+    kinds, at_once = _kinds(options), options.at_once
     if at_once is None:
-        at_once = ALL_AT_ONCE if ALL in config.faults else 1
-    nodes = node_names(config)
-    until = names.Nanos(int(config.time_s * 1e9))
+        at_once = ALL_AT_ONCE if ALL in options.faults else 1
+    nodes = node_names(options)
+    until = names.Nanos(int(options.time_s * 1e9))
     try:
         planned = plan(
-            derive(config.seed, "nemesis"),
+            derive(options.seed, "nemesis"),
             kinds,
             nodes,
             until,
@@ -76,31 +76,31 @@ def plan_faults(
         )
         check_fits(planned, nodes)
     except UnknownFault as error:
-        raise BadInput(f"--faults: {not_one_of(error.kind, _suffered(config))}") from error
+        raise BadInput(f"--faults: {not_one_of(error.kind, _suffered(options))}") from error
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadInput(f"--faults: {error}") from error
     return planned
 
 
-def _kinds(config: RunOptions) -> tuple[str, ...]:
+def _kinds(options: RunOptions) -> tuple[str, ...]:
     """Return the requested fault kinds, with "all" expanded.
 
-    Raises ``BadInput`` for a kind that a user's own system does not support.
+    Raises ``BadInput`` for a kind that a user's system does not support.
     """
-    suffered = _suffered(config)
-    for kind in config.faults:
+    suffered = _suffered(options)
+    for kind in options.faults:
         if kind in KINDS and kind not in suffered:
             raise BadInput(
                 f"--faults: {not_one_of(kind, suffered)} (your own system supports no other faults)"
             )
-    everything = KINDS if config.system is None else ANY_SYSTEM
-    named = ((kind,) if kind != ALL else everything for kind in config.faults)
+    everything = KINDS if options.system is None else ANY_SYSTEM
+    named = ((kind,) if kind != ALL else everything for kind in options.faults)
     return tuple(chain.from_iterable(named))
 
 
-def _suffered(config: RunOptions) -> tuple[str, ...]:
+def _suffered(options: RunOptions) -> tuple[str, ...]:
     """Return the kinds of faults that the system under test supports."""
-    if config.system is None:
+    if options.system is None:
         return KINDS
     return (*ANY_SYSTEM, *ANY_CLOCK, *ANY_LINES, *ANY_FILES)
 
@@ -113,36 +113,36 @@ def live_options(seed: int, given: GivenOptions) -> RunOptions:
     """
     if given.get("nodes") == 1 and "faults" not in given:
         given = {**given, "faults": FAULTS_OF_ONE_NODE}
-    chosen = scheduled(RunOptions(seed=seed, **given))
-    check_options(chosen)
-    checkers_of(chosen)
-    plan_faults(chosen)
-    return chosen
+    options = apply_schedule(RunOptions(seed=seed, **given))
+    check_options(options)
+    checkers_of(options)
+    plan_faults(options)
+    return options
 
 
-def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
+def node_names(options: RunOptions) -> tuple[names.NodeId, ...]:
     """Return the names of all nodes: n0, n1 and so on."""
-    return tuple(names.NodeId(f"n{number}") for number in range(config.nodes))
+    return tuple(names.NodeId(f"n{number}") for number in range(options.nodes))
 
 
-def scheduled(config: RunOptions) -> RunOptions:
-    """Return ``config`` with the kinds of faults taken from the file ``config.schedule``, if any.
+def apply_schedule(options: RunOptions) -> RunOptions:
+    """Return ``options`` with the kinds of faults taken from the file ``options.schedule``, if any.
 
     The run is also lengthened if it would end before that schedule does.
 
     Raises:
         BadInput: The file is wrong.
     """
-    if config.schedule is None:
-        return config
-    steps = load_schedule(config.schedule, node_names(config)).steps
+    if options.schedule is None:
+        return options
+    steps = load_schedule(options.schedule, node_names(options)).steps
     kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
-    time_s = max(config.time_s, steps[-1].at_ns / 1e9)
-    return replace(config, faults=tuple(kinds), time_s=time_s)
+    time_s = max(options.time_s, steps[-1].at_ns / 1e9)
+    return replace(options, faults=tuple(kinds), time_s=time_s)
 
 
 def driver_of(
-    config: RunOptions,
+    options: RunOptions,
     workload: Workload,
     schedule: Schedule,
     *,
@@ -150,38 +150,39 @@ def driver_of(
     script: Script | None = None,
 ) -> Driver:
     """Return the driver of a new run; a ``script`` replaces the workload's generator."""
-    grace_ms = GRACE_MS if config.system is None else 0
+    grace_ms = GRACE_MS if options.system is None else 0
     return Driver(
         DriverOptions(
-            concurrency=config.concurrency,
-            nodes_count=config.nodes,
-            time_limit=Nanos(int(config.time_s * 1e9)),
-            operation_timeout=Nanos((config.operation_timeout_ms + grace_ms) * MS),
+            concurrency=options.concurrency,
+            nodes_count=options.nodes,
+            time_limit=Nanos(int(options.time_s * 1e9)),
+            operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
             settle_max=settle_max,
-            reconnect_ops=clients_of(config).reconnect_ops,
+            reconnect_ops=clients_of(options).reconnect_ops,
         ),
-        _drawn(config, workload) if script is None else Scripted(script.calls),
+        _drawn(options, workload) if script is None else Scripted(script.calls),
         workload.final_generator if script is None or script.final_reads else lambda _: Calls(()),
         [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
     )
 
 
-def _drawn(config: RunOptions, workload: Workload) -> Generator:
-    # Transactions conflict only in users' systems: our own cluster executes them one at a time.
-    can_conflict = config.system is not None and any(
+def _drawn(options: RunOptions, workload: Workload) -> Generator:
+    # Transactions conflict only in users' systems: the built-in cluster executes them one at a
+    # time.
+    can_conflict = options.system is not None and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers()
     )
     return Stagger(
-        Nanos(max(1, int(1e9 / config.rate_hz))),
-        draws_from(config.stream("pace")),
-        workload.generator(config.stream("workload")),
-        burst=clients_of(config).burst or (TXN_BURST if can_conflict else 1),
+        Nanos(max(1, int(1e9 / options.rate_hz))),
+        draws_from(options.stream("pace")),
+        workload.generator(options.stream("workload")),
+        burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
     )
 
 
-def session_timeouts(config: RunOptions) -> SessionTimeouts:
+def session_timeouts(options: RunOptions) -> SessionTimeouts:
     """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
     return SessionTimeouts(
-        attempt=names.Nanos(config.operation_timeout_ms * MS // 2),
-        operation=names.Nanos(config.operation_timeout_ms * MS),
+        attempt=names.Nanos(options.operation_timeout_ms * MS // 2),
+        operation=names.Nanos(options.operation_timeout_ms * MS),
     )

@@ -151,22 +151,22 @@ def _role(event: Booted | RoleChanged | Stopped) -> tuple[str, int] | None:
 def _counters(process: int, event: NodeEvent) -> Iterator[dict[str, Json]]:
     match event:
         case TermAdopted(term=term):
-            told = {"term": term}
+            values = {"term": term}
         case Appended(index=index):
-            told = {"last entry": index}
+            values = {"last entry": index}
         case Committed(index=index):
-            told = {"committed": index}
+            values = {"committed": index}
         case Applied(index=index):
-            told = {"applied": index}
+            values = {"applied": index}
         case Booted():
-            told = {
+            values = {
                 "term": event.term,
                 "last entry": event.last_index,
                 "committed": event.commit_index,
             }
         case _:
-            told = {}
-    for name, value in told.items():
+            values = {}
+    for name, value in values.items():
         yield {**_head("C", name, process, 0, event.at), "args": {name: value}}
 
 

@@ -20,7 +20,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.judge import checks_of_journal, guarded, judge
+from hearsay.judging.judge import checks_of_journal, judge, run_guarded
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.lab.simulated.promises import NONE, Promises, promises_of
 from hearsay.runs.record import RunRecord
@@ -65,7 +65,7 @@ def analyze(run: RunDirectory, budget: Budget) -> Analysis:
     """
     record = run.read_record()
     try:
-        checkers = checkers_of(record.config)
+        checkers = checkers_of(record.options)
     except BadInput as error:
         raise BadInput(f"{run.record}: {error}") from error
     journal = read_journal(run.journal)
@@ -78,7 +78,7 @@ def analyze(run: RunDirectory, budget: Budget) -> Analysis:
         checkers,
         journal.events,
         history,
-        None if record.config.system is not None else traces,
+        None if record.options.system is not None else traces,
         budget,
         promises=promises_of(record.world),
     )
@@ -109,7 +109,7 @@ def checks_of(
         checkers: The checkers of the run's workload.
         events: The contents of the run's journal.
         history: The operations and faults in that journal.
-        traces: The events that each node recorded; ``None`` for a user's own system, which records
+        traces: The events that each node recorded; ``None`` for a user's system, which records
             none.
         promises: Bounds on the time and memory that nodes need.  Without them, the checks
             "availability" and "backlog" are left out.
@@ -120,12 +120,12 @@ def checks_of(
     checks |= checks_of_journal(events, history, traces or {})
     if traces is None:
         return checks
-    checks["raft"] = partial(guarded, lambda: check_traces(traces, budget=budget))
+    checks["raft"] = partial(run_guarded, lambda: check_traces(traces, budget=budget))
     patience, backlog_max = promises.patience, promises.backlog_max
     if patience is not None:
         checks["availability"] = partial(
-            guarded, lambda: check_availability(events, traces, patience)
+            run_guarded, lambda: check_availability(events, traces, patience)
         )
     if backlog_max is not None:
-        checks["backlog"] = partial(guarded, lambda: check_backlog(traces, backlog_max))
+        checks["backlog"] = partial(run_guarded, lambda: check_backlog(traces, backlog_max))
     return checks

@@ -13,7 +13,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.errors import BadInput
-from hearsay.judging.question import (
+from hearsay.judging.check_spec import (
     CONDITIONS,
     LINEARIZABLE,
     NOTHING_ASKED,
@@ -38,42 +38,42 @@ _SINGLE: Final[Mapping[str, str]] = {
 """Maps an isolation level to what it guarantees for single objects, such as linearizability."""
 
 
-def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
+def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
     """Return the checkers of a run's workload, set to check the guarantee that its options name.
 
     Raises:
         BadInput: There is no such workload, condition or model, or they do not fit together.
     """
-    models = () if config.consistency_model is None else (config.consistency_model,)
-    asked = CheckOptions(condition=weaker(config.condition), consistency_models=models)
+    models = () if options.consistency_model is None else (options.consistency_model,)
+    asked = CheckOptions(condition=weaker(options.condition), consistency_models=models)
     if asked.condition == Condition.BOUNDED_STALENESS.value:
         raise BadInput(
             "--condition: bounded-staleness needs a bound, which cannot be set for a run;"
             " check the run's journal afterwards"
             " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
         )
-    checkers = workload_of(config).checkers()
+    checkers = workload_of(options).checkers()
     if asked == NOTHING_ASKED:
         return checkers
     known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
-    return tuple(as_asked(config.workload, checker, asked, known) for checker in checkers)
+    return tuple(as_asked(options.workload, checker, asked, known) for checker in checkers)
 
 
-def with_promise(config: RunOptions, promise: str) -> RunOptions:
-    """Return ``config`` with the condition or consistency model that the system promises.
+def with_promise(options: RunOptions, promise: str) -> RunOptions:
+    """Return ``options`` with the condition or consistency model that the system promises.
 
     Options that the user has set overrule the promise.
 
     Args:
-        config: The options as they were typed.
+        options: The options as they were typed.
         promise: A guarantee for single objects ("sequential") or for transactions
             ("snapshot-isolation"); "" means the strictest one.
 
     Raises:
         BadInput: The guarantee is unknown, or does not apply to this workload.
     """
-    if not promise or config.condition or config.consistency_model:
-        return config
+    if not promise or options.condition or options.consistency_model:
+        return options
     condition = promise if promise in CONDITIONS else None
     model = None
     if condition is None:
@@ -85,26 +85,28 @@ def with_promise(config: RunOptions, promise: str) -> RunOptions:
                 f"--system: your system promises {promise!r}, which is not a known guarantee;"
                 f" use one of {known}"
             ) from None
-    for checker in workload_of(config).checkers():
+    for checker in workload_of(options).checkers():
         match checker:
             case TransactionChecker(models=models):
                 wanted = _SERIAL.get(promise) or model
                 if wanted is None or wanted in UNTESTED:
-                    raise _says_nothing(config, promise, "transactions", "register")
-                return config if models == (wanted,) else replace(config, consistency_model=wanted)
+                    raise _says_nothing(options, promise, "transactions", "register")
+                return (
+                    options if models == (wanted,) else replace(options, consistency_model=wanted)
+                )
             case LinearizabilityChecker():
                 wanted = condition or _SINGLE.get(model or "")
                 if wanted is None:
-                    raise _says_nothing(config, promise, "single objects", "mini")
-                return config if wanted == LINEARIZABLE else replace(config, condition=wanted)
+                    raise _says_nothing(options, promise, "single objects", "mini")
+                return options if wanted == LINEARIZABLE else replace(options, condition=wanted)
             case _:
                 pass
-    return config
+    return options
 
 
-def _says_nothing(config: RunOptions, promise: str, about: str, fitting: str) -> BadInput:
+def _says_nothing(options: RunOptions, promise: str, about: str, fitting: str) -> BadInput:
     option = "--consistency-model" if about == "transactions" else "--condition"
     return BadInput(
-        f"--workload {config.workload}: the system promises {promise}, which says nothing about"
+        f"--workload {options.workload}: the system promises {promise}, which says nothing about"
         f" {about}; try --workload {fitting}, or use {option} to choose what to check"
     )

@@ -1,6 +1,6 @@
 """Diagnose the cause of a violation: what a node missed, and which fault was active.
 
-A diagnosis is always about the answer or event in the anomaly's headline. For Hearsay's own
+A diagnosis is always about the answer or event in the anomaly's headline. For the built-in
 cluster, it says only what the nodes' traces prove. Other systems write no traces, so their
 diagnosis just names the fault that came between two contradictory answers. This module does no I/O.
 """
@@ -29,7 +29,7 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import counted, how_often
+from hearsay.histories.quantities import format_count, how_often
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.surroundings import Surroundings
 from hearsay.lab.diagnosis.traced import NOTHING, Found
@@ -215,14 +215,14 @@ class Diagnosis:
             states = [(each, self._state_of(each)) for each in answers]
             led = [each for each, state in states if state is None or state.may_lead]
             blamed = led or answers
-            told = " and ".join(
+            refusals = " and ".join(
                 f"{each.node} had reported that it failed"
                 if each.answer == "answered"
                 else f'{each.node} had answered "{each.answer}"'
                 for each in blamed
             )
             return Found(
-                f"{_named(op, acts)} took effect, although {told}",
+                f"{_named(op, acts)} took effect, although {refusals}",
                 tuple(dict.fromkeys(each.node for each in blamed)),
                 blamed[-1].returned,
             )
@@ -251,8 +251,8 @@ class Diagnosis:
         around = self._around.faults_of(
             node, culprit.completed if asked is None else asked.departed
         )
-        told = (repeated, said, self._unlike(own), around)
-        return Found("; ".join(filter(None, told)), (node,))
+        sentences = (repeated, said, self._unlike(own), around)
+        return Found("; ".join(filter(None, sentences)), (node,))
 
     def _answerer(self, op: Op) -> str:
         """Return the node that answered ``op``; "" if that is unknown."""
@@ -272,8 +272,8 @@ class Diagnosis:
             return NOTHING
         if len(set(nodes)) == 1:
             return Found(f"{nodes[0]} answered all of these operations", (nodes[0],))
-        told = zip(answered, nodes, strict=True)
-        return Found("; ".join(f"{node} answered {_named(op, acts)}" for op, node in told))
+        pairs = zip(answered, nodes, strict=True)
+        return Found("; ".join(f"{node} answered {_named(op, acts)}" for op, node in pairs))
 
     def _unlike(self, entry: _Entry | None) -> str:
         """Name the nodes that got different results from applying ``entry``; "" if none did."""
@@ -385,7 +385,8 @@ class Diagnosis:
             bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
             if {(node, other), (other, node)} <= cuts and not bridges:
                 return (
-                    f"; during that partition {node} accepted {counted(writes[node], 'write')} and"
+                    f"; during that partition {node} accepted"
+                    f" {format_count(writes[node], 'write')} and"
                     f" {other} accepted {count:,}: a split brain"
                 )
         return ""

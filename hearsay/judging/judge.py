@@ -32,12 +32,12 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
         return in_time(with_ending(verdict, checker, history), history)
 
     try:
-        return guarded(check)
+        return run_guarded(check)
     except ForeignCall as error:
         raise BadInput(str(error)) from error
 
 
-def guarded(check: Callable[[], Verdict]) -> Verdict:
+def run_guarded(check: Callable[[], Verdict]) -> Verdict:
     """Return the verdict of ``check``; if it crashes, the verdict is inconclusive.
 
     Raises:
@@ -66,4 +66,4 @@ def checks_of_journal(
     }
     if any(isinstance(event, Opened) and event.faults for event in events[:1]):
         checks["faults"] = partial(check_faults, events)
-    return {name: partial(guarded, check) for name, check in checks.items()}
+    return {name: partial(run_guarded, check) for name, check in checks.items()}

@@ -11,7 +11,7 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import MAIN_PHASE, Completed, Event, Invoked, Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import SECOND
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 
@@ -44,14 +44,14 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
     marks = [e.time for e in events if isinstance(e, Note) and e.text.startswith(MAIN_PHASE)]
     if record.world is not None or len(marks) < 2:
         return []
-    config, main = record.config, _Span(marks[0], marks[1])
+    options, main = record.options, _Span(marks[0], marks[1])
     began = {e.op: e.time for e in events if isinstance(e, Invoked) and e.time <= main.ended}
     calls = [_Call(began[e.op], e) for e in events if isinstance(e, Completed) and e.op in began]
-    calm = list(_between(history.faults, main, config.operation_timeout_ms * SECOND // 1000))
+    calm = list(_between(history.faults, main, options.operation_timeout_ms * SECOND // 1000))
     undisturbed = [call for call in calls if any(a <= call.began <= b for a, b in calm)]
     return [
-        *_missed_rate(config, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
-        *_silent_nodes(config, calls, undisturbed),
+        *_missed_rate(options, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
+        *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.suffered, calls),
     ]
 
@@ -67,30 +67,31 @@ def _between(faults: Sequence[FaultWindow], main: _Span, timeout: int) -> Iterat
         yield _Span(began, main.ended)
 
 
-def _missed_rate(config: RunOptions, made: int, seconds: float) -> Iterator[str]:
-    expected = config.rate_hz * seconds
+def _missed_rate(options: RunOptions, made: int, seconds: float) -> Iterator[str]:
+    expected = options.rate_hz * seconds
     if made < min(RATE_SHARE_MIN * expected, expected - CHANCE * math.sqrt(expected)):
         yield (
             f"the rate was missed: clients made {made / seconds:,.0f} calls a second while no fault"
-            f" was active, not {config.rate_hz:,.0f}; raise --concurrency, or lower --rate"
+            f" was active, not {options.rate_hz:,.0f}; raise --concurrency, or lower --rate"
         )
 
 
 def _silent_nodes(
-    config: RunOptions, calls: Sequence[_Call], undisturbed: Sequence[_Call]
+    options: RunOptions, calls: Sequence[_Call], undisturbed: Sequence[_Call]
 ) -> Iterator[str]:
     asked = Counter(call.end.node for call in calls)
     answered = {call.end.node for call in calls if isinstance(call.end.outcome, Ok)}
     unexcused = {call.end.node for call in undisturbed}
-    for node in (f"n{number}" for number in range(config.nodes)):
+    for node in (f"n{number}" for number in range(options.nodes)):
         if node in unexcused - answered:
             ends = (call.end for call in calls if call.end.node == node)
             reasons = Counter(e.outcome.reason for e in ends if not isinstance(e.outcome, Ok))
             yield (
-                f"{node} answered nothing: none of its {counted(asked[node], 'call')} succeeded"
+                f"{node} answered nothing:"
+                f" none of its {format_count(asked[node], 'call')} succeeded"
                 f" (most often: {reasons.most_common(1)[0][0]})"
             )
-        elif not asked[node] and config.concurrency < config.nodes:
+        elif not asked[node] and options.concurrency < options.nodes:
             yield f"{node} answered nothing: no client asked it; raise --concurrency"
 
 
@@ -106,6 +107,7 @@ def _standstill(faults: Sequence[FaultWindow], calls: Sequence[_Call]) -> Iterat
                 break
     if tried:
         yield (
-            f"nothing succeeded during the faults ({counted(tried, 'call')} tried), so only the"
+            f"nothing succeeded during the faults ({format_count(tried, 'call')} tried),"
+            " so only the"
             " recovery from them was tested"
         )

@@ -49,7 +49,7 @@ class Watcher(Protocol):
 
     def saw(self, event: Event) -> None: ...
 
-    def entered(self, phase: Phase, over: Nanos) -> None:
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
         """Note that ``phase`` begins; ``over`` is its deadline, if it has a time limit."""
 
 
@@ -111,7 +111,7 @@ class LiveRun:
                 self._obey(self._driver.poll(self._clock.now()))
                 if self._driver.phase is not phase and self._driver.phase is not None:
                     phase = self._driver.phase
-                    self.watcher.entered(phase, self._driver.phase_over)
+                    self.watcher.enter_phase(phase, self._driver.phase_over)
                 await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
@@ -190,7 +190,7 @@ class LiveRun:
     async def _call(self, process: ProcessId, call: Call) -> None:
         outcome = await self._clients[process].call(call)
         self._calls.pop(process, None)
-        self._tell(self._driver.completed(process, outcome, self._clock.now()))
+        self._tell(self._driver.record_completion(process, outcome, self._clock.now()))
 
     def _close(self, process: ProcessId) -> None:
         if (call := self._calls.pop(process, None)) is not None:
@@ -212,11 +212,11 @@ class LiveRun:
             case Inject() | Undo() | HealCluster():
                 await self._nemesis.take(step)
             case ProbeConnectivity():
-                self._tell(self._driver.probed(await self._system.unreachable(), now()))
+                self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
-                settled, detail, who = await self._system.settled(seconds)
-                self._tell(self._driver.settled(settled, detail, now(), who))
+                settled, detail, who = await self._system.settle(seconds)
+                self._tell(self._driver.record_settling(settled, detail, now(), who))
             case _:
                 assert_never(step)
 

@@ -34,11 +34,11 @@ from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.systems.base import RunningSystem
-from hearsay.systems.clocked import ClockedOwnSystem
+from hearsay.systems.clocked import ClockedUserSystem
 from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.base import Workload
 
@@ -55,7 +55,7 @@ class Incomplete:
 
 
 async def run_live(
-    config: RunOptions,
+    options: RunOptions,
     run: RunDirectory,
     schedule: Schedule,
     clock: RunClock,
@@ -69,8 +69,8 @@ async def run_live(
     On SIGINT or SIGTERM the faults are healed, the nodes are stopped, and the records are kept.
 
     Args:
-        system: The user's system that ``config`` names, as ``prepare`` returns it; ``None`` for
-            Hearsay's own cluster.
+        system: The user's system that ``options`` names, as ``prepare`` returns it; ``None`` for
+            the built-in cluster.
         stop_on_violation: If true, end the run as soon as a violation is certain.
 
     Returns:
@@ -84,43 +84,43 @@ async def run_live(
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
-    chosen = workload_of(config)
-    monitor = monitor_for(chosen.name, checkers_of(config)) if stop_on_violation else None
+    chosen = workload_of(options)
+    monitor = monitor_for(chosen.name, checkers_of(options)) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
-    driver = driver_of(config, chosen, schedule)
+    driver = driver_of(options, chosen, schedule)
     _allow_many_connections()
     try:
-        running = _system(config, chosen, schedule, run, system)
+        running = _system(options, chosen, schedule, run, system)
         await _check_supported(schedule, running)
-        opening = opening_of(config, schedule)
+        opening = opening_of(options, schedule)
         with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
             async with AsyncExitStack() as stopping, errors.cancelling():
                 await stopping.enter_async_context(running)
-                await _await_first_settling(config, run, running)
+                await _await_first_settling(options, run, running)
                 live = LiveRun(
                     driver=driver,
                     system=running,
                     schedule=schedule,
                     journal=journal,
                     clock=clock,
-                    rng=derive(config.seed, "injection"),
+                    rng=derive(options.seed, "injection"),
                     watcher=watcher,
                 )
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
-                if isinstance(running, OwnSystem):
-                    running.theirs.on_wrong = live.interrupt
+                if isinstance(running, UserSystem):
+                    running.guarded.on_wrong = live.interrupt
                     running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)
-        if isinstance(running, OwnSystem):
-            running.theirs.check()
+        if isinstance(running, UserSystem):
+            running.guarded.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     seal(run)
-    if isinstance(running, OwnSystem) and running.theirs.wrong is not None:
-        return Incomplete(running.theirs.wrong, ExitCode.BAD_INPUT)
+    if isinstance(running, UserSystem) and running.guarded.wrong is not None:
+        return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
 
@@ -134,7 +134,7 @@ async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
 
 
 async def _await_first_settling(
-    config: RunOptions, run: RunDirectory, system: RunningSystem
+    options: RunOptions, run: RunDirectory, system: RunningSystem
 ) -> None:
     """Wait until ``system`` has settled: a system that never worked cannot be tested.
 
@@ -142,10 +142,10 @@ async def _await_first_settling(
         UserCodeFailed: The user's code is wrong.
         EnvironmentFailure: The system did not settle in time.
     """
-    has_settled, obstacle, _ = await system.settled(FIRST_SETTLING_MAX_S)
-    if isinstance(system, OwnSystem):
-        system.theirs.check()
-    if not has_settled and config.bug is None:  # A planted bug may well be the reason.
+    has_settled, obstacle, _ = await system.settle(FIRST_SETTLING_MAX_S)
+    if isinstance(system, UserSystem):
+        system.guarded.check()
+    if not has_settled and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
             f" was tested: {obstacle}; see the logs in {run.nodes}"
@@ -153,23 +153,23 @@ async def _await_first_settling(
 
 
 def _system(
-    config: RunOptions,
+    options: RunOptions,
     chosen: Workload,
     schedule: Schedule,
     run: RunDirectory,
-    theirs: System | None,
+    system: System | None,
 ) -> RunningSystem:
-    rng = derive(config.seed, "system")
-    if theirs is None:
-        return LiveSystem(config, chosen, run.nodes, rng)
+    rng = derive(options.seed, "system")
+    if system is None:
+        return LiveSystem(options, chosen, run.nodes, rng)
     faults = [step.fault for step in schedule.steps]
     needs_library = any(isinstance(fault, LosePower | FillDisk) for fault in faults)
-    make: Callable[..., OwnSystem] = OwnSystem
+    make: Callable[..., UserSystem] = UserSystem
     if any(isinstance(fault, ClockFault) for fault in faults):
-        make = partial(ClockedOwnSystem, library=find_library())
+        make = partial(ClockedUserSystem, library=find_library())
     return make(
-        *(theirs, config.nodes, run.nodes, rng),
-        contact=clients_of(config).clients,
+        *(system, options.nodes, run.nodes, rng),
+        contact=clients_of(options).clients,
         workload=chosen.name,
         recorder=build_library(run.nodes / "syncs") if needs_library else None,
     )

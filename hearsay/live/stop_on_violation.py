@@ -49,8 +49,8 @@ class StopOnViolation:
         self._monitor: LinearizabilityMonitor[Any] | None = monitor
         self._stop = stop
 
-    def entered(self, phase: Phase, over: Nanos) -> None:
-        self._watcher.entered(phase, over)
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
+        self._watcher.enter_phase(phase, over)
 
     def saw(self, event: Event) -> None:
         self._watcher.saw(event)
@@ -71,8 +71,8 @@ class StopOnViolation:
     def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
         match event:
             case Invoked(process=process, call=call, time=time):
-                return monitor.invoked(process, call, time)
+                return monitor.record_invocation(process, call, time)
             case Completed(process=process, outcome=outcome, time=time):
-                return monitor.completed(process, outcome, time)
+                return monitor.record_completion(process, outcome, time)
             case _:
                 return None

@@ -7,7 +7,7 @@ from typing import Final
 from hearsay.checker.transactions.drawing import Edge, picture
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.history import History
-from hearsay.report.wording import shortened
+from hearsay.report.wording import shorten
 
 STEPS_MAX: Final = 12
 """The most edges that a drawn cycle may have; larger cycles are only described in words."""
@@ -25,12 +25,12 @@ def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
     except KeyError:
         return None
     edges = [
-        Edge(edge.earlier, edge.later, shortened(edge.kind), shortened(edge.key))
+        Edge(edge.earlier, edge.later, shorten(edge.kind), shorten(edge.key))
         for edge in anomaly.cycle
     ]
     # The explanation lists the transactions' steps; here they would make the drawing too wide.
     texts = {op.index: f"op {op.index}, process {op.process}" for op in ops}
-    return picture(edges, texts, names_in_cycle(anomaly), title=shortened(anomaly.explanation))
+    return picture(edges, texts, names_in_cycle(anomaly), title=shorten(anomaly.explanation))
 
 
 def names_in_cycle(anomaly: Anomaly) -> dict[int, str]:

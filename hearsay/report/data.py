@@ -68,7 +68,7 @@ class AnomalySpan:
     ended: int
 
 
-def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
+def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
     """Yield ``(number, fault)`` pairs; a fault without a number gets its position, from 1."""
     for position, fault in enumerate(faults, start=1):
         yield position if fault.number is None else fault.number, fault

@@ -21,7 +21,7 @@ from hearsay.report.data import CheckResult, ReportData, span_of
 from hearsay.report.messages import NO_MESSAGES, Messages, derived_messages, nearest
 from hearsay.report.page import render
 from hearsay.report.wording import visible
-from hearsay.runs.options import shown
+from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
@@ -99,7 +99,7 @@ def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
     """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
         write_verdicts(run.verdict, analysis.verdicts, analysis.warnings)
-        store.judged(run, analysis.verdict)
+        store.record_verdict(run, analysis.verdict)
     except OSError as error:
         if error.errno not in _READ_ONLY:
             raise
@@ -111,7 +111,7 @@ def _diagnosed(analysis: Analysis, talk: Communication) -> Analysis:
     if not isinstance(whole := analysis.verdict, Invalid):
         return analysis
     history, traces = analysis.history, analysis.traces
-    writes = writes_of(history, workload_of(analysis.record.config)) if traces else {}
+    writes = writes_of(history, workload_of(analysis.record.options)) if traces else {}
     diagnosis = Diagnosis(history, traces, writes, talk.attempts)
     first = whole.anomalies[0]
     verdicts = {name: diagnosis.added_to(each, first) for name, each in analysis.verdicts.items()}
@@ -150,7 +150,7 @@ def communication(run: RunDirectory, analysis: Analysis) -> Communication:
     A simulated run is repeated to record its messages. They are inferred from the traces instead if
     the run was live, or if the repetition gives a different history (after a code change, say).
     """
-    config, history = analysis.record.config, analysis.history
+    options, history = analysis.record.options, analysis.history
     verdict = analysis.verdict
     found = verdict.anomalies if isinstance(verdict, Invalid) else ()
     spans = [span_of(anomaly, history) for anomaly in found]
@@ -164,23 +164,23 @@ def communication(run: RunDirectory, analysis: Analysis) -> Communication:
             attempts = by_operation(history, captured.attempts)
             routes = routes_from_attempts(attempts)
             return Communication(messages=messages, routes=routes, attempts=attempts)
-    if config.system is not None:  # The nodes of users' own systems write no traces.
+    if options.system is not None:  # The nodes of users' own systems write no traces.
         asked = {op.index: f"asked {op.node}" for op in history.ops if op.node}
         return Communication(messages=NO_MESSAGES, routes=asked)
-    writes = writes_of(history, workload_of(config))
+    writes = writes_of(history, workload_of(options))
     attempts = by_operation(history, read_attempts(run.clients, analysis.record.clock_origin_ns))
     messages = derived_messages(analysis.traces, history, writes, attempts, near)
     if attempts:
         routes = routes_from_attempts(attempts, analysis.traces, writes)
     else:
-        routes = routes_from_traces(config, history, analysis.traces, writes)
+        routes = routes_from_traces(options, history, analysis.traces, writes)
     return Communication(messages=messages, routes=routes, attempts=attempts)
 
 
 def _configuration(record: RunRecord) -> dict[str, str]:
     return {
         "started": record.started,
-        **shown(record.config),
+        **format_options(record.options),
         **{f"{name} version": version for name, version in record.versions.items()},
         "commit": record.commit or "unknown",
     }

@@ -74,7 +74,7 @@ _MET: Final = (
 )
 
 
-def derived(
+def derive_messages(
     traces: Mapping[str, Sequence[NodeEvent]],
     history: History,
     writes: Mapping[Write, int],
@@ -138,7 +138,7 @@ def derived_messages(
     remark = _DERIVED if traces else ""
     if attempts:
         remark += _MET
-    return nearest(derived(traces, history, writes, attempts), moments, remark)
+    return nearest(derive_messages(traces, history, writes, attempts), moments, remark)
 
 
 def _distance(at: int, moments: Sequence[int]) -> int:
@@ -224,7 +224,7 @@ def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
     leads = False
     batch: list[Appended] = []
 
-    def told() -> Iterator[Arrow]:
+    def arrows() -> Iterator[Arrow]:
         if not batch or source is None or leads:
             return
         last = batch[-1]
@@ -247,7 +247,7 @@ def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
 
     for event in events:
         if batch and not (isinstance(event, Appended) and event.at == batch[0].at):
-            yield from told()
+            yield from arrows()
             batch.clear()
         match event:
             case Appended():
@@ -258,7 +258,7 @@ def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
                 leads = role == "leader"
             case _:
                 pass
-    yield from told()
+    yield from arrows()
 
 
 def _commits(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:

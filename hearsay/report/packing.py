@@ -9,7 +9,7 @@ import numpy as np
 from hearsay.histories.columns import Int64s
 
 
-def packed(column: Int64s) -> str:
+def pack(column: Int64s) -> str:
     """Return the column as Base64 of LEB128 numbers; ``unpack`` in ``script/data.js`` reads it.
 
     The first number is the length.  Then comes the difference of each value to the one before, in

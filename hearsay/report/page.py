@@ -17,11 +17,11 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdi
 from hearsay.errors import ReportError
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.lab.diagnosis.traced import seconds
 from hearsay.report import templating
 from hearsay.report.cycle_drawing import draw_cycle
-from hearsay.report.data import AnomalySpan, ReportData, numbered, span_of
+from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.drawing import Drawing, draw
 from hearsay.report.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.payload import (
@@ -114,7 +114,7 @@ def _render(report: ReportData) -> str:
     measured = stats(report.history)
     faults = tuple(
         FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
-        for number, fault in numbered(report.history.faults)
+        for number, fault in number_faults(report.history.faults)
     )
     script = _static(SCRIPT)
     anomalies = anomaly_views(report)
@@ -157,8 +157,8 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
     """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
     match report.verdict:
         case Valid():
-            tested = counted(len(report.history.ops), "operation")
-            suffered = counted(len(report.history.suffered), "fault")
+            tested = format_count(len(report.history.ops), "operation")
+            suffered = format_count(len(report.history.suffered), "fault")
             return f"Nothing wrong was found in {tested} under {suffered}."
         case Invalid(loss=loss):
             first = _sentence(headline_of(anomalies[0].anomaly).said)

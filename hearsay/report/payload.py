@@ -23,14 +23,14 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.nemesis.kinds import meaning_of
 from hearsay.nemesis.partition import cuts_in, describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
-from hearsay.report.data import AnomalySpan, ReportData, numbered, span_of
+from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
 from hearsay.report.messages import CLIENTS, KINDS, Messages
-from hearsay.report.packing import packed
+from hearsay.report.packing import pack
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
-    shortened,
+    shorten,
 )
 from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import MS
@@ -90,7 +90,7 @@ def run_span(data: ReportData) -> tuple[int, int]:
         (fault.ended for fault in history.faults),
         (note.time for note in data.notes),
     )
-    told = chain(
+    times = chain(
         (lead.until_at for lead in data.cluster.leaderships),
         (boot.at for boot in data.cluster.boots),
     )
@@ -100,7 +100,7 @@ def run_span(data: ReportData) -> tuple[int, int]:
         max(0, each.at - _LEAD) for each in found if each.at is not None and not each.evidence
     )
     first = min([min(chain(*begun), default=0), *broken])
-    last = max(seen, default=0) or max(told, default=0)
+    last = max(seen, default=0) or max(times, default=0)
     return first, max(last, first + (MS if data.is_timed else 1))
 
 
@@ -186,12 +186,12 @@ class TextTable:
     def number(self, text: str) -> int:
         return self._numbers.setdefault(text, len(self._numbers))
 
-    def listed(self) -> list[str]:
+    def as_list(self) -> list[str]:
         return list(self._numbers)
 
 
 def _packed(values: Iterable[int]) -> str:
-    return packed(np.fromiter(values, np.int64))
+    return pack(np.fromiter(values, np.int64))
 
 
 def keys_of(call: Call) -> tuple[str, ...]:
@@ -219,12 +219,12 @@ def ops_payload(
     keysets: dict[tuple[int, ...], int] = {}
 
     def keyset(call: Call) -> int:
-        numbers = tuple(keys.number(shortened(key)) for key in keys_of(call))
+        numbers = tuple(keys.number(shorten(key)) for key in keys_of(call))
         return keysets.setdefault(numbers, len(keysets))
 
     def trail(op: Op) -> int:
         said = routes.get(op.index)
-        return UNKNOWN if said is None else texts.number(shortened(said))
+        return UNKNOWN if said is None else texts.number(shorten(said))
 
     columns: dict[str, Iterable[int]] = {
         "index": (op.index for op in ops),
@@ -243,10 +243,10 @@ def ops_payload(
         "count": len(ops),
         **{name: _packed(values) for name, values in columns.items()},
         "clients": list(lanes),
-        "fs": fs.listed(),
-        "keys": keys.listed(),
+        "fs": fs.as_list(),
+        "keys": keys.as_list(),
         "keysets": [list(numbers) for numbers in keysets],
-        "texts": texts.listed(),
+        "texts": texts.as_list(),
         "evidence": sorted(evidence),
     }
 
@@ -263,7 +263,7 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
     """Return the name of the colour that a kind of fault is drawn in."""
     effects = effects_of(kind)
     otherwise = "cut" if cuts else "other"
-    return next((name for name, told in _COLOURS.items() if effects & told), otherwise)
+    return next((name for name, flags in _COLOURS.items() if effects & flags), otherwise)
 
 
 def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
@@ -276,16 +276,16 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
     return [
         {
             "number": number,
-            "kind": shortened(fault.kind),
-            "nodes": [shortened(node) for node in fault.nodes],
-            "detail": shortened(fault.detail),
+            "kind": shorten(fault.kind),
+            "nodes": [shorten(node) for node in fault.nodes],
+            "detail": shorten(fault.detail),
             "meaning": describe_silence(cuts) if cuts else meaning_of(fault.kind),
             "began": int(fault.began),
             "ended": min(int(fault.ended), end),
             "cuts": [[link.source, link.target] for link in cuts],
             "colour": _colour_of(fault.kind, cuts=bool(cuts)),
         }
-        for number, fault in numbered(faults)
+        for number, fault in number_faults(faults)
         for cuts in [_cuts_of(fault)]
     ]
 
@@ -309,13 +309,13 @@ def cluster_payload(
 
     nodes: list[Json] = []
     for node in cluster.terms:
-        names.number(shortened(node))  # The nodes come first, so that their colours differ.
+        names.number(shorten(node))  # The nodes come first, so that their colours differ.
     for node in cluster.terms:
         logs = cluster.logs.get(node, ())
         down = list(_down(node, cluster, faults, end))
         nodes.append(
             {
-                "name": shortened(node),
+                "name": shorten(node),
                 "boots": [
                     [min(max(boot.at, 0), end), boot.incarnation, boot.term]
                     for boot in cluster.boots
@@ -328,11 +328,11 @@ def cluster_payload(
                 "logIndex": track(logs, lambda last: last[0]),
                 "logTerm": track(logs, lambda last: last[1]),
                 "sources": track(
-                    cluster.sources.get(node, ()), lambda source: names.number(shortened(source))
+                    cluster.sources.get(node, ()), lambda source: names.number(shorten(source))
                 ),
             }
         )
-    return {"roles": [shortened(role) for role in roles.listed()], "nodes": nodes}
+    return {"roles": [shorten(role) for role in roles.as_list()], "nodes": nodes}
 
 
 def _down(
@@ -353,7 +353,7 @@ def _down(
         )
         began = last.at if last.reason else max(blows, default=last.at)
         if began < end and again > 0:
-            yield max(began, 0), min(again, end), shortened(last.reason)
+            yield max(began, 0), min(again, end), shorten(last.reason)
     # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
     if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
         alive = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
@@ -390,15 +390,15 @@ def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
         "took": (
             UNKNOWN if arrow.arrived is None else arrow.arrived - arrow.departed for arrow in arrows
         ),
-        "source": (names.number(shortened(arrow.source)) for arrow in arrows),
-        "target": (names.number(shortened(arrow.target)) for arrow in arrows),
+        "source": (names.number(shorten(arrow.source)) for arrow in arrows),
+        "target": (names.number(shorten(arrow.target)) for arrow in arrows),
         "kind": (kinds.number(arrow.kind) for arrow in arrows),
-        "text": (texts.number(shortened(arrow.text)) for arrow in arrows),
+        "text": (texts.number(shorten(arrow.text)) for arrow in arrows),
     }
     return {
         **{name: _packed(values) for name, values in columns.items()},
-        "kinds": kinds.listed(),
-        "texts": texts.listed(),
+        "kinds": kinds.as_list(),
+        "texts": texts.as_list(),
     }
 
 
@@ -409,17 +409,17 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
         span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
         listed.append(
             {
-                "kind": shortened(headline_of(anomaly).label.removeprefix("breaks: ")),
+                "kind": shorten(headline_of(anomaly).label.removeprefix("breaks: ")),
                 "at": min(span.at, end),
                 "from": min(span.began, end),
                 "to": min(span.ended, end),
                 "evidence": list(anomaly.evidence),
                 "culprit": anomaly.culprit,
                 "order": list(anomaly.order),
-                "nodes": [shortened(node) for node in anomaly.nodes],
+                "nodes": [shorten(node) for node in anomaly.nodes],
                 "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
                 "states": [
-                    shortened(line) for line in anomaly.details if line.startswith("possible state")
+                    shorten(line) for line in anomaly.details if line.startswith("possible state")
                 ],
             }
         )
@@ -467,6 +467,6 @@ def payload_of(
         "series": series_payload(columns, began, end),
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end),
-        "cluster": {**cluster, "names": names.listed()},
+        "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,
     }

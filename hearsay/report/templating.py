@@ -12,8 +12,8 @@ from typing import Any
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from hearsay.histories.quantities import counted, describe_duration
-from hearsay.report.wording import shortened, visible
+from hearsay.histories.quantities import describe_duration, format_count
+from hearsay.report.wording import shorten, visible
 
 
 def environment(package: str, **filters: Callable[..., Any]) -> Environment:
@@ -26,7 +26,7 @@ def environment(package: str, **filters: Callable[..., Any]) -> Environment:
         lstrip_blocks=True,
         finalize=_finalize,
     )
-    made.filters.update(counted=counted, duration=describe_duration, short=shortened, **filters)
+    made.filters.update(counted=format_count, duration=describe_duration, short=shorten, **filters)
     return made
 
 

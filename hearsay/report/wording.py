@@ -27,7 +27,7 @@ def visible(text: str) -> str:
     )
 
 
-def shortened(text: str, characters_max: int = TEXT_MAX) -> str:
+def shorten(text: str, characters_max: int = TEXT_MAX) -> str:
     """Return ``visible(text)``; a text that is too long is cut, and its true length is added."""
     if len(text) <= characters_max:
         return visible(text)
@@ -36,12 +36,12 @@ def shortened(text: str, characters_max: int = TEXT_MAX) -> str:
 
 def describe_call(call: Call | Micro) -> str:
     """Return ``call`` in the notation of histories: "cas k3 17 -> 18"."""
-    return shortened(notation.describe_call(call))
+    return shorten(notation.describe_call(call))
 
 
 def describe_answer(call: Call, outcome: Outcome) -> str:
     """Return the answer to ``call`` in the notation of histories."""
-    return shortened(notation.describe_outcome(call, outcome))
+    return shorten(notation.describe_outcome(call, outcome))
 
 
 def describe_instant(nanos: int) -> str:

@@ -3,8 +3,8 @@
 The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
 that makes, judges or deletes runs can ignore the table, and it can be deleted at any time. A
 *folder* holds the runs of one workload.  It is scanned again only if its modification time has
-changed.  Writing a verdict inside a run does not change that time, so ``RunStore.judged`` touches
-the folder.
+changed.  Writing a verdict inside a run does not change that time, so ``RunStore.record_verdict``
+touches the folder.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class RunSummary:
         verdict: One of ``WORDS``.
         sentence: The verdict as a sentence, or why the run cannot be read.
         found: "checker: kind" for each kind of anomaly.
-        system: The system that was tested; empty for our own cluster.
+        system: The system that was tested; empty for the built-in cluster.
         bug: The bug of the zoo that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
         size: The disk space that its files took when the row was made, in bytes.
@@ -245,8 +245,9 @@ class RunIndex:
     def _follow_unjudged(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
 
-        Normally ``RunStore.judged`` touches the run's folder, and the new mtime triggers a rescan.
-        This method covers a process that wrote a verdict but died before it touched the folder.
+        Normally ``RunStore.record_verdict`` touches the run's folder, and the new mtime triggers a
+        rescan. This method covers a process that wrote a verdict but died before it touched the
+        folder.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
@@ -366,16 +367,16 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             campaign="",
             size=size,
         )
-    config = record.config
+    options = record.options
     return RunSummary(
         name=name,
-        workload=config.workload,
+        workload=options.workload,
         started=record.started,
-        seed=config.seed,
-        nodes=config.nodes,
-        faults=config.faults,
-        system=config.system or "",
-        bug=config.bug or "",
+        seed=options.seed,
+        nodes=options.nodes,
+        faults=options.faults,
+        system=options.system or "",
+        bug=options.bug or "",
         simulated=record.world is not None,
         verdict=judgement.verdict,
         sentence=judgement.sentence,

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
+import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.seeds import derive
@@ -64,11 +65,11 @@ class RunOption:
     @property
     def typed_as(self) -> Any:
         """Return the type in which users give the option, such as ``str`` for a list of faults."""
-        return {"faults": str, "options": list[str], "settings": list[str]}.get(
+        return {"faults": str, "workload_options": list[str], "settings": list[str]}.get(
             self.field, self.type
         )
 
-    def typed(self, value: Any) -> str:
+    def format_value(self, value: Any) -> str:
         """Return ``value`` as people would type it."""
         match value:
             case dict():
@@ -170,7 +171,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         str,
         RunOption(help="Kind of reads: linearizable, lease, or local (which may be stale)."),
     ] = "linearizable"
-    options: Annotated[
+    workload_options: Annotated[
         dict[str, int | str],
         RunOption(
             help="Set an option of the workload or of its clients ('hearsay workloads NAME' lists "
@@ -179,7 +180,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             plural="options",
             metavar="NAME=VALUE",
         ),
-    ] = {}
+    ] = msgspec.field(default={}, name="options")
     bug: Annotated[
         str | None,
         RunOption(help="Run nodes with this deliberate bug; 'list' shows all.", plural="bugs"),
@@ -227,7 +228,7 @@ OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _de
 """All options by name, in the order in which ``--help`` lists them."""
 
 
-def spelled(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
+def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     """Yield the options that are set, each with its value as people would type it."""
     for option in OPTIONS.values():
         match given.get(option.field):
@@ -237,22 +238,22 @@ def spelled(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
                 for name, setting in settings.items():
                     yield option, f"{name}={setting}"
             case value:
-                yield option, option.typed(value)
+                yield option, option.format_value(value)
 
 
 def as_arguments(given: GivenOptions) -> Iterator[str]:
     """Yield the command-line arguments that set these options."""
-    for option, value in spelled(given):
+    for option, value in spell_options(given):
         yield f"--{option.name}"
         if option.type is not bool:
             yield value
 
 
-def shown(chosen: RunOptions) -> dict[str, str]:
+def format_options(options: RunOptions) -> dict[str, str]:
     """Return the options for display on HTML pages, as a map from name to value with unit."""
-    values = ((option, getattr(chosen, option.field)) for option in OPTIONS.values())
+    values = ((option, getattr(options, option.field)) for option in OPTIONS.values())
     return {
-        option.name: option.typed(value) + option.unit
+        option.name: option.format_value(value) + option.unit
         for option, value in values
         if value not in (None, False, {})
     }

@@ -18,7 +18,7 @@ _ROOT: Final = Path(__file__).parents[2]
 
 
 def record_of(
-    config: RunOptions,
+    options: RunOptions,
     command: str,
     arguments: tuple[str, ...],
     clock_origin_ns: int,
@@ -29,7 +29,7 @@ def record_of(
 ) -> RunRecord:
     """Return the record of a run that begins now; ``command`` is the command that repeats it."""
     return RunRecord(
-        config=config,
+        options=options,
         command=command,
         arguments=arguments,
         started=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),

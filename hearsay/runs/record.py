@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hearsay.runs.options import RunOptions
@@ -15,15 +15,18 @@ from hearsay.workloads.generators.scripted import ScriptedCall
 SCHEMA_VERSION: Final = 2
 
 
-def as_of(schema_version: int, config: RunOptions) -> RunOptions:
+def as_of(schema_version: int, options: RunOptions) -> RunOptions:
     """Translate options that were stored under an older ``schema_version`` to today's meaning.
 
     Before version 2 there was no option for retries: clients always did what is now called
     "exactly-once".
     """
     if schema_version >= 2:
-        return config
-    return replace(config, options={"retries": Retries.EXACTLY_ONCE.value, **config.options})
+        return options
+    return replace(
+        options,
+        workload_options={"retries": Retries.EXACTLY_ONCE.value, **options.workload_options},
+    )
 
 
 class Script(Struct, frozen=True, kw_only=True):
@@ -54,7 +57,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     """
 
     schema_version: int = SCHEMA_VERSION
-    config: RunOptions
+    options: RunOptions = field(name="config")
     command: str
     arguments: tuple[str, ...]
     started: str

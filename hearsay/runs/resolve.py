@@ -47,7 +47,7 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         is_default = value is None or (value == "none" and known[name].default is None)
         if not is_default:
             given[known[name].field] = value
-    peer = meant_by(given["workload"], theirs=False) if "workload" in given else None
+    peer = meant_by(given["workload"], is_foreign=False) if "workload" in given else None
     if peer is not None:
         given["workload"] = peer.workload
     for option in OPTIONS.values():
@@ -55,12 +55,12 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
             value = given[option.field]
             given[option.field] = _value(option, value, given.get("workload"))
     if peer is not None and peer.settings:
-        given["options"] = {**peer.settings, **given.get("options", {})}
+        given["workload_options"] = {**peer.settings, **given.get("workload_options", {})}
     return given
 
 
 def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
-    if option.field in ("options", "settings"):
+    if option.field in ("workload_options", "settings"):
         if isinstance(value, Mapping):
             value = [f"{name}={setting}" for name, setting in value.items()]
         texts = value if isinstance(value, list | tuple) else [value]
@@ -115,68 +115,68 @@ def settings_of(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
         return settings(name, texts)
 
 
-def check_options(chosen: RunOptions) -> None:
+def check_options(options: RunOptions) -> None:
     """Raise ``BadInput`` if an option is out of range or names something unknown."""
     for name, option in OPTIONS.items():
-        value = getattr(chosen, option.field)
+        value = getattr(options, option.field)
         if isinstance(value, int | float) and not isinstance(value, bool):
             check_number(name, value)
-    if chosen.time_s * chosen.rate_hz > OPERATIONS_MAX:
-        calls = f"{chosen.rate_hz:g} operations a second for {chosen.time_s:g} s"
+    if options.time_s * options.rate_hz > OPERATIONS_MAX:
+        calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"
         raise BadInput(
             f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
             " lower --rate or --time"
         )
-    if chosen.system is not None:
-        _check_own_system(chosen)
-    elif chosen.settings:
-        raise BadInput(f"--set {next(iter(chosen.settings))}: --set works only with --system")
-    if chosen.reads not in READS:
-        raise BadInput(f"--reads: {not_one_of(chosen.reads, READS)}")
-    if chosen.bug is not None and chosen.bug not in CATALOGUE:
-        raise BadInput(f"--bug: {not_a_bug(chosen.bug, CATALOGUE)}")
-    workload_of(chosen)
+    if options.system is not None:
+        _check_user_system(options)
+    elif options.settings:
+        raise BadInput(f"--set {next(iter(options.settings))}: --set works only with --system")
+    if options.reads not in READS:
+        raise BadInput(f"--reads: {not_one_of(options.reads, READS)}")
+    if options.bug is not None and options.bug not in CATALOGUE:
+        raise BadInput(f"--bug: {not_a_bug(options.bug, CATALOGUE)}")
+    workload_of(options)
 
 
-def _check_own_system(chosen: RunOptions) -> None:
+def _check_user_system(options: RunOptions) -> None:
     """Raise ``BadInput`` for options, such as ``--bug``, that do not work with ``--system``."""
-    ours = {
-        "--bug": chosen.bug is not None,
-        "--tls": chosen.tls,
-        "--reads": chosen.reads != Consistency.LINEARIZABLE.value,
-        "--option retries": "retries" in chosen.options,
+    built_in_only = {
+        "--bug": options.bug is not None,
+        "--tls": options.tls,
+        "--reads": options.reads != Consistency.LINEARIZABLE.value,
+        "--option retries": "retries" in options.workload_options,
     }
-    if meant := [option for option, given in ours.items() if given]:
+    if meant := [option for option, given in built_in_only.items() if given]:
         raise BadInput(
-            f"{meant[0]}: works only with Hearsay's own cluster, not with {chosen.system}"
+            f"{meant[0]}: works only with the built-in cluster, not with {options.system}"
         )
 
 
-def workload_of(chosen: RunOptions) -> Workload:
+def workload_of(options: RunOptions) -> Workload:
     """Return the workload that the options name.
 
     Raises:
         BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
     with _named():
-        return workload(chosen.workload, chosen.options)
+        return workload(options.workload, options.workload_options)
 
 
-def clients_of(chosen: RunOptions) -> ClientOptions:
+def clients_of(options: RunOptions) -> ClientOptions:
     """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
     with _named():
-        return clients(chosen.options)
+        return clients(options.workload_options)
 
 
-def opening_of(chosen: RunOptions, schedule: Schedule) -> Opened:
+def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
     """Return the first line of the run's journal."""
     faults = tuple(step.fault.describe() for step in schedule.steps[:-1])
     return Opened(
-        workload=chosen.workload,
-        options=chosen.options,
+        workload=options.workload,
+        options=options.workload_options,
         faults=faults,
-        condition=chosen.condition or UNSET,
-        consistency_model=chosen.consistency_model or UNSET,
+        condition=options.condition or UNSET,
+        consistency_model=options.consistency_model or UNSET,
     )
 
 

@@ -27,7 +27,7 @@ def seal(run: RunDirectory) -> None:
         run.seal.write_bytes(msgspec.json.encode(digests) + b"\n")
 
 
-def broken(run: RunDirectory) -> Iterator[str]:
+def broken_seals(run: RunDirectory) -> Iterator[str]:
     """Yield the nodes whose traces have changed since the run ended.
 
     Compare the traces with the digests that were saved at its end.  Yield nothing if none were

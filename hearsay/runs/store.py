@@ -121,8 +121,8 @@ class RunDirectory:
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
         record = read_json(self.record, RunRecord, SCHEMA_VERSION)
-        config = as_of(record.schema_version, record.config)
-        return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, config=config)
+        options = as_of(record.schema_version, record.options)
+        return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, options=options)
 
     def read_schedule(self) -> Schedule:
         """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""
@@ -157,8 +157,8 @@ class RunStore:
         Raises:
             EnvironmentFailure: The directory cannot be created or written, or the disk is full.
         """
-        stem = f"{record.started.replace('-', '').replace(':', '')}-{record.config.seed}"
-        parent = self.root / record.config.workload
+        stem = f"{record.started.replace('-', '').replace(':', '')}-{record.options.seed}"
+        parent = self.root / record.options.workload
         try:
             parent.mkdir(parents=True, exist_ok=True)
             _require_room(parent)
@@ -211,7 +211,7 @@ class RunStore:
                 if newest is not None:
                     self._link(name, newest)
 
-    def judged(self, run: RunDirectory, verdict: Verdict) -> None:
+    def record_verdict(self, run: RunDirectory, verdict: Verdict) -> None:
         """Update the store after ``run`` was judged.
 
         Point ``latest-failed`` at the run unless it is valid. Touch the run's parent directory, so

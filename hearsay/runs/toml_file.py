@@ -27,7 +27,7 @@ class TomlFile:
         except UnicodeDecodeError as error:
             raise BadInput(f"{path}: not UTF-8: {error}") from error
 
-    def decoded(self, kind: type[Value]) -> Value:
+    def decode(self, kind: type[Value]) -> Value:
         """Decode the file as the type ``kind``; raise ``BadInput`` if it is malformed."""
         try:
             return msgspec.convert(parse(self.text), kind, str_keys=True)

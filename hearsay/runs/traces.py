@@ -9,7 +9,7 @@ from msgspec import structs
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.journal import read_trace
 from hearsay.runs.record import RunRecord
-from hearsay.runs.seal import broken
+from hearsay.runs.seal import broken_seals
 from hearsay.runs.store import RunDirectory
 
 
@@ -23,13 +23,13 @@ def read_traces(
     Raises:
         HistoryError: A trace is malformed.
     """
-    if record.config.system is not None:
-        return {}, []  # Only our own nodes write traces.
+    if record.options.system is not None:
+        return {}, []  # Only the built-in nodes write traces.
     files = run.traces()
     traces: dict[str, Sequence[NodeEvent]] = {}
     warnings: list[str] = []
-    changed = frozenset(broken(run))
-    for number in range(record.config.nodes):
+    changed = frozenset(broken_seals(run))
+    for number in range(record.options.nodes):
         node = f"n{number}"
         if node in changed:
             warnings.append(

@@ -55,7 +55,7 @@ class RunningSystem(SystemUnderTest, Protocol):
     async def unreachable(self) -> str | None:
         """Describe a network link that does not work, or return ``None`` if all links work."""
 
-    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+    async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         """Wait until the system is at rest; call it after all faults are healed.
 
         Returns:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import Evidence, Link
-from hearsay.system_under_test.processes.peers import connected
+from hearsay.system_under_test.processes.peers import connected_pairs
 
 
 class Bypasses:
@@ -28,7 +28,7 @@ class Bypasses:
     async def look(self) -> None:
         """Look at the sockets of the nodes, if any condition is active."""
         if self._seen and len(roots := self._roots()) > 1:
-            direct = {Link(*pair) for pair in await asyncio.to_thread(connected, roots)}
+            direct = {Link(*pair) for pair in await asyncio.to_thread(connected_pairs, roots)}
             for (links, _), seen in self._seen.items():
                 seen.update(links & direct)
 

@@ -85,7 +85,7 @@ class GuardedClient:
                 mistake = str(error) if error.is_mistake else None
         # A call that timed out was cancelled and does not get here: it says nothing about the
         # client.
-        self._system.ended(outcome, mistake)
+        self._system.record_end(outcome, mistake)
         return outcome
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Run a user's own system with wrong clocks."""
+"""Run a user's system with wrong clocks."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 from hearsay.systems.faults.fake_time import FakeTime
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 from hearsay.workloads.client_options import Contact
 
 CLASH: Final = "libfaketime: Cannot recover"
 """The error from libfaketime if the clock is read while it is still loading, as jemalloc does."""
 
 
-class ClockedOwnSystem(OwnSystem):
+class ClockedUserSystem(UserSystem):
     """A user's system whose nodes can also have wrong clocks, by means of libfaketime."""
 
     def __init__(

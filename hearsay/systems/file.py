@@ -43,17 +43,17 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def prepare(
-    config: RunOptions, schedule: Schedule, given: System | None = None
+    options: RunOptions, schedule: Schedule, given: System | None = None
 ) -> tuple[System | None, RunOptions]:
-    """Load the system of ``config``, apply the ``--set`` values, and check that it fits the run.
+    """Load the system of ``options``, apply the ``--set`` values, and check that it fits the run.
 
     Args:
-        config: The options of the run.
+        options: The options of the run.
         schedule: The planned faults.
         given: The system, if it is already loaded.
 
     Returns:
-        The system (``None`` for Hearsay's own cluster), and the options of the run, which now
+        The system (``None`` for the built-in cluster), and the options of the run, which now
         include the system's consistency guarantee.
 
     Raises:
@@ -62,12 +62,12 @@ def prepare(
         EnvironmentFailure: This machine cannot make live runs.
     """
     require_linux()
-    if config.system is None:
-        return None, config
-    system = with_settings(given or load_system(config.system), config.settings)
+    if options.system is None:
+        return None, options
+    system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
-    _require_means(system, config, schedule)
-    return system, with_promise(config, system.promises)
+    _require_means(system, options, schedule)
+    return system, with_promise(options, system.promises)
 
 
 def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
@@ -90,10 +90,10 @@ def load_system(where: str) -> System:
     Raises:
         BadInput: There is no such file, module or name, or it is not a ``System``.
     """
-    if where in bundled():
+    if where in bundled_systems():
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
-        raise BadInput(f"--system: {not_one_of(where, bundled())}")
+        raise BadInput(f"--system: {not_one_of(where, bundled_systems())}")
     place, colon, name = where.rpartition(":")
     if not colon:
         place, name = where, DEFAULT_NAME
@@ -105,7 +105,7 @@ def load_system(where: str) -> System:
     return found
 
 
-def bundled() -> Mapping[str, Path]:
+def bundled_systems() -> Mapping[str, Path]:
     """Return the file of each system that comes with Hearsay, by its name."""
     return {path.stem: path for path in sorted(BUNDLED.glob("[!_]*.py"))}
 
@@ -171,7 +171,7 @@ def _is_outside(glob: str) -> bool:
     return not glob or PurePath(glob).is_absolute() or ".." in PurePath(glob).parts
 
 
-def _require_means(system: System, config: RunOptions, schedule: Schedule) -> None:
+def _require_means(system: System, options: RunOptions, schedule: Schedule) -> None:
     """Raise ``BadInput`` if ``system`` lacks the methods or the ``files`` that a fault needs."""
     planned = [step.fault for step in schedule.steps if not isinstance(step.fault, HealAll)]
     if overrides(system, "command"):
@@ -184,7 +184,7 @@ def _require_means(system: System, config: RunOptions, schedule: Schedule) -> No
         return
     able = {kind for kind, methods in _MEANS.items() if all(overrides(system, m) for m in methods)}
     suffered = suffered_by(able)
-    refused = [kind for kind in config.faults if kind in KINDS and kind not in suffered]
+    refused = [kind for kind in options.faults if kind in KINDS and kind not in suffered]
     refused += [kind_of(fault) for fault in planned if not able.issuperset(fault.needs)]
     if refused:
         lacking = [m for kind, methods in _MEANS.items() if kind not in able for m in methods]

@@ -17,7 +17,7 @@ class FirstCalls:
         self._mistakes: list[str] = []
         self._is_over = False
 
-    def ended(self, mistake: str | None) -> None:
+    def record_end(self, mistake: str | None) -> None:
         """Record that a call ended; ``mistake`` describes a bug in the client, or is ``None``."""
         if mistake is None:
             self._is_over = True

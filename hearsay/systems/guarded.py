@@ -103,10 +103,10 @@ class GuardedSystem:
         Raises:
             UserCodeFailed: ``System.address`` raised, took too long, or gave no valid "host:port".
         """
-        told = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
-        host, colon, port = str(told).rpartition(":")
+        address = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
+        host, colon, port = str(address).rpartition(":")
         if not (colon and host and port.isdecimal()):
-            raise UserCodeFailed(f"--system: address() returned {told!r}, not 'host:port'")
+            raise UserCodeFailed(f"--system: address() returned {address!r}, not 'host:port'")
         try:
             return await asyncio.to_thread(socket.gethostbyname, host), int(port)
         except OSError as error:
@@ -195,10 +195,10 @@ class GuardedSystem:
             answer = await self._answer(self.system.unsettled, self._asked_about(nodes))
         except _NotReached as error:
             return str(error)
-        told = self._text_or_none("unsettled", answer)
-        if told is None and answer is not None:
+        reason = self._text_or_none("unsettled", answer)
+        if reason is None and answer is not None:
             raise UserCodeFailed(f"unsettled() returned {answer!r}, not a string or None")
-        return told
+        return reason
 
     # --- running the user's code -----------------------------------------------
 
@@ -223,13 +223,13 @@ class GuardedSystem:
                 own.close()
         return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
 
-    def ended(self, outcome: Outcome, mistake: str | None = None) -> None:
+    def record_end(self, outcome: Outcome, mistake: str | None = None) -> None:
         """Record how a call ended, to detect early that the user's client code is broken.
 
         ``mistake`` is the error message if a bug in that code made the call raise an exception.
         """
         self.has_answered |= isinstance(outcome, Ok)
-        self._first.ended(mistake)
+        self._first.record_end(mistake)
         if (problem := self._first.problem()) is not None:
             self.blame(problem)
 
@@ -287,7 +287,7 @@ class GuardedSystem:
         return None
 
     async def _watch_blocking(self, loop: UserLoop) -> None:
-        where = await loop.blocked()
+        where = await loop.wait_until_blocked()
         self.blame(f"your code blocks the event loop instead of awaiting: {where}")
 
 

@@ -16,11 +16,11 @@ from hearsay.systems.user_code import UserCodeFailed
 class Member:
     """One node: either a child process of Hearsay, or controlled through the user's methods."""
 
-    def __init__(self, theirs: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
+    def __init__(self, guarded: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
         """Represent ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
         self.node: Final = node
         self.process: Final = process
-        self._theirs = theirs
+        self._guarded = guarded
         self._is_down = False
         self._is_paused = False
 
@@ -33,15 +33,15 @@ class Member:
         if self.process is not None:
             await self.process.start()
         elif self._is_down:
-            await self._theirs.start(self.node)
+            await self._guarded.start(self.node)
         self._is_down = False
 
     async def kill(self) -> None:
         """Kill the node; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""
-        if overrides(self._theirs.system, "kill") and self.running:
+        if overrides(self._guarded.system, "kill") and self.running:
             if self.process is not None:
                 self.process.may_end()
-            await self._theirs.order(self._theirs.system.kill, self.node)
+            await self._guarded.order(self._guarded.system.kill, self.node)
         if self.process is not None:
             await self.process.kill()
         self._is_down = True
@@ -57,8 +57,8 @@ class Member:
         if not self.running:
             raise ProcessFailed(f"{self.node.name} is not running")
         self._is_paused = True
-        if overrides(self._theirs.system, "pause"):
-            await self._theirs.order(self._theirs.system.pause, self.node)
+        if overrides(self._guarded.system, "pause"):
+            await self._guarded.order(self._guarded.system.pause, self.node)
         elif self.process is not None:
             await self.process.pause()
 
@@ -67,8 +67,8 @@ class Member:
         if not self._is_paused:
             return
         self._is_paused = False
-        if overrides(self._theirs.system, "resume"):
-            await self._theirs.order(self._theirs.system.resume, self.node)
+        if overrides(self._guarded.system, "resume"):
+            await self._guarded.order(self._guarded.system.resume, self.node)
         elif self.process is not None and self.process.running:
             self.process.resume()
 

@@ -1,4 +1,4 @@
-"""Run a user's own system, or reach it where it already runs, with a proxy on every link."""
+"""Run a user's system, or reach it where it already runs, with a proxy on every link."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
-from hearsay.system_under_test.conditions import Condition, Weather
+from hearsay.system_under_test.conditions import Condition, Lossy
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.names import NodeId
@@ -65,7 +65,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 
-class OwnSystem(Proxied, Damaged):
+class UserSystem(Proxied, Damaged):
     """A user's system, with the means to inject faults into its nodes and links."""
 
     def __init__(
@@ -102,7 +102,7 @@ class OwnSystem(Proxied, Damaged):
         super().__init__(self.nodes, directory, system.files, rng, recorder)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        self.theirs: Final = GuardedSystem(system)
+        self.guarded: Final = GuardedSystem(system)
         self._directory = directory
         self._contact = contact
         self._workload = workload
@@ -138,12 +138,12 @@ class OwnSystem(Proxied, Damaged):
     async def __aenter__(self) -> Self:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
-            self.theirs.open()
+            self.guarded.open()
             await all_of(map(self._describe, self.nodes))
             await self.start(*self.nodes)
             await all_of(self._await(node, self._unready, READY_MAX_S) for node in self.nodes)
             self._is_set_up = True
-            await self.theirs.setup(self._direct)
+            await self.guarded.setup(self._direct)
             for files in self._files.values():
                 files.begin()
             self._watch(self._look_at_logs)
@@ -162,11 +162,11 @@ class OwnSystem(Proxied, Damaged):
         await all_of(client.close() for connections in left for client in connections.values())
         if self._is_set_up:
             await all_of(member.release() for member in self._members.values())
-            await self.theirs.teardown(self._direct)
+            await self.guarded.teardown(self._direct)
         try:
             await all_of(member.terminate() for member in self._members.values())
         finally:
-            await self.theirs.close()
+            await self.guarded.close()
             self._logging.close()
             self._proxies.close()
             self._release_ports()
@@ -176,7 +176,7 @@ class OwnSystem(Proxied, Damaged):
             port.close()
 
     def cannot_suffer(self, condition: Condition) -> str | None:
-        if isinstance(condition, Weather) and self.theirs.system.messages_are_lines:
+        if isinstance(condition, Lossy) and self.guarded.system.messages_are_lines:
             return None
         return super().cannot_suffer(condition)
 
@@ -198,7 +198,7 @@ class OwnSystem(Proxied, Damaged):
         del process
         nodes: dict[str, Node] = {node: self._seen(node) for node in self.nodes}
         return RoutedClient(
-            self.theirs, nodes, self._serving, self._choice(contact), self._unfinished[contact]
+            self.guarded, nodes, self._serving, self._choice(contact), self._unfinished[contact]
         )
 
     def _choice(self, contact: int) -> Callable[[], str]:
@@ -215,9 +215,11 @@ class OwnSystem(Proxied, Damaged):
                 assert_never(self._contact)
 
     async def leader(self) -> NodeId | None:
-        named = await self.theirs.leader(self._direct)
+        named = await self.guarded.leader(self._direct)
         if named and named not in self.nodes:
-            self.theirs.blame(f"leader() returned {named!r}; the nodes are {', '.join(self.nodes)}")
+            self.guarded.blame(
+                f"leader() returned {named!r}; the nodes are {', '.join(self.nodes)}"
+            )
         return NodeId(named) if named in self.nodes else None
 
     # --- processes -------------------------------------------------------------
@@ -244,7 +246,7 @@ class OwnSystem(Proxied, Damaged):
                 at = self._members[node].node
                 must = (
                     "System.kill must really end the node"
-                    if overrides(self.theirs.system, "kill")
+                    if overrides(self.guarded.system, "kill")
                     else "System.command must run the node itself, and not ask a service or a"
                     " container to start it"
                 )
@@ -351,9 +353,9 @@ class OwnSystem(Proxied, Damaged):
         for node in self.nodes:
             if (problem := await self._unready(node)) is not None:
                 return f"{node}: {problem}"
-        return await self.theirs.unsettled(self._direct)
+        return await self.guarded.unsettled(self._direct)
 
-    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+    async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         over = deadline_after(seconds)
         while True:
             untold: str | None = None
@@ -365,9 +367,9 @@ class OwnSystem(Proxied, Damaged):
             self._report_alarms()
             if problem is None:
                 return True, "every node serves", ()
-            if over() or self.theirs.wrong is not None:
+            if over() or self.guarded.wrong is not None:
                 if untold is not None:  # The user's code failed, so the system is not to blame.
-                    self.theirs.blame(untold)
+                    self.guarded.blame(untold)
                 return False, problem, ()
             await pause(POLL_INTERVAL_S)
 
@@ -378,7 +380,7 @@ class OwnSystem(Proxied, Damaged):
         over = deadline_after(seconds)
         while (problem := await obstacle(node)) is not None:
             self._require_no_early_death()
-            self.theirs.check()
+            self.guarded.check()
             if over():
                 log = self._directory / node / OUTPUT
                 where = f"; see {log}" if log.exists() else ""
@@ -389,7 +391,7 @@ class OwnSystem(Proxied, Damaged):
         if (problem := await self._unconnected(node)) is not None:
             return problem
         try:
-            return await self.theirs.unready(self._members[node].node)
+            return await self.guarded.unready(self._members[node].node)
         except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
             return str(error)
 
@@ -463,7 +465,7 @@ class OwnSystem(Proxied, Damaged):
             directory=(self._directory / node).resolve(),
             members=members,
             peers=peers,
-            user=self.theirs.system.user if os.geteuid() == 0 else None,
+            user=self.guarded.system.user if os.geteuid() == 0 else None,
             workload=self._workload,
         )
 
@@ -476,15 +478,15 @@ class OwnSystem(Proxied, Damaged):
         node = self._planned(name)
         node.directory.mkdir(parents=True)
         process = None
-        if overrides(self.theirs.system, "command"):
+        if overrides(self.guarded.system, "command"):
             if node.user is not None:
                 _hand_over(node.directory, node.user)
-            process = self._process(node, await self.theirs.command(node))
+            process = self._process(node, await self.guarded.command(node))
         else:
-            host, port = await self.theirs.address(node)
+            host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"
             node = replace(node, host=host, ports={self._services[0]: port}, prefix=prefix)
-        self._members[name] = Member(self.theirs, node, process)
+        self._members[name] = Member(self.guarded, node, process)
         # The proxies lead to these ports even while the node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
         for service, port in node.ports.items():

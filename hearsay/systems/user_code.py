@@ -40,7 +40,7 @@ MISTAKES: Final = (
 Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
 """
 
-_NOT_THEIRS: Final = (
+_NOT_USER_CODE: Final = (
     str(Path(__file__).parents[1]),
     *(str(Path(sysconfig.get_path(name)).resolve()) for name in ("stdlib", "purelib", "platlib")),
 )
@@ -176,7 +176,7 @@ class UserLoop:
             raise answer
         return answer.value
 
-    async def blocked(self) -> str:
+    async def wait_until_blocked(self) -> str:
         """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
         while True:
             beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
@@ -259,13 +259,13 @@ def logging_to(file: Path) -> Iterator[None]:
     """
     console, handler = logging.lastResort, logging.FileHandler(file, encoding="utf-8", delay=True)
 
-    def is_theirs(record: logging.LogRecord) -> bool:
+    def is_user_code(record: logging.LogRecord) -> bool:
         # Messages from asyncio stay on the console: they may report a bug in the harness.
         if record.name == "asyncio" and console is not None:
             console.handle(record)
         return record.name != "asyncio"
 
-    handler.addFilter(is_theirs)
+    handler.addFilter(is_user_code)
     handler.setFormatter(logging.Formatter("%(asctime)s %(name)s: %(message)s"))
     logging.lastResort = handler
     try:
@@ -306,7 +306,7 @@ def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
     """
     place = None
     for code, line in calls:
-        is_theirs = not code.co_filename.startswith(("<", *_NOT_THEIRS))
-        if is_theirs or Path(code.co_filename).parent == BUNDLED:
+        is_user_code = not code.co_filename.startswith(("<", *_NOT_USER_CODE))
+        if is_user_code or Path(code.co_filename).parent == BUNDLED:
             place = f"{code.co_filename}:{line}, in {code.co_name}"
     return place

@@ -23,9 +23,9 @@ from hearsay.runs.index import WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
 from hearsay.web.files import file_of, lines_of
 from hearsay.web.guard import STORED_POLICY, Guard
-from hearsay.web.pages import compared, page_of
+from hearsay.web.pages import compare_runs, page_of
 from hearsay.web.progress import events_of, is_under_way
-from hearsay.web.rendering import rendered, static
+from hearsay.web.rendering import render, static
 
 RUNS_A_PAGE: Final = 50
 CAMPAIGNS_MAX: Final = 200
@@ -121,7 +121,7 @@ class _Site:
         if len(names) != 2:
             raise HTTPException(400, f"Choose exactly two runs to compare; you chose {len(names)}.")
         left, right = (page_of(self._named(name)) for name in names)
-        return self._page("compare.html", "runs", both=compared(left, right))
+        return self._page("compare.html", "runs", both=compare_runs(left, right))
 
     def campaigns(self, _: Request) -> Response:
         found = sorted(self._root.glob(f"{CAMPAIGNS}/*/*/campaign.json"), reverse=True)
@@ -149,7 +149,7 @@ class _Site:
         return Response(static(name), media_type=f"{_STATIC[name]}; charset=utf-8")
 
     def _page(self, template: str, here: str, **values: object) -> HTMLResponse:
-        text = rendered(template, here=here, store=str(self._root), **values)
+        text = render(template, here=here, store=str(self._root), **values)
         return HTMLResponse(text.encode("utf-8", "xmlcharrefreplace"))
 
     def _found(self, request: Request) -> RunDirectory:
@@ -198,5 +198,5 @@ def _summary(path: Path) -> Summary | None:
 
 def _problem(_: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
-    page = rendered("problem.html", here="", store="", problem=error.detail)
+    page = render("problem.html", here="", store="", problem=error.detail)
     return HTMLResponse(page.encode("utf-8", "xmlcharrefreplace"), error.status_code)

@@ -13,8 +13,8 @@ from hearsay.campaign.summary import (
     Ending,
     Summary,
 )
-from hearsay.histories.quantities import counted
-from hearsay.web.rendering import rendered
+from hearsay.histories.quantities import format_count
+from hearsay.web.rendering import render
 
 _UP: Final = "../../../"
 """The relative path from a campaign's directory to the store."""
@@ -31,7 +31,7 @@ _WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment":
 
 
 def page(summary: Summary) -> str:
-    return rendered(
+    return render(
         "summary.html",
         summary=summary,
         sentence=sentence(summary),
@@ -48,16 +48,16 @@ def page(summary: Summary) -> str:
 
 def sentence(summary: Summary) -> str:
     """Say in one sentence what the campaign found."""
-    failing, done = summary.counts["invalid"], counted(summary.done, "run")
+    failing, done = summary.counts["invalid"], format_count(summary.done, "run")
     causes = sum(group.verdict == "invalid" for group in summary.groups)
     if failing:
-        return f"{failing:,} of {done} failed, apparently for {counted(causes, 'reason')}."
+        return f"{failing:,} of {done} failed, apparently for {format_count(causes, 'reason')}."
     if not summary.done:
         return "Nothing was run."
     if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
         return f"No violation was found, but {undecided:,} of {done} could not be judged."
     if summary.done < summary.tasks:
-        done = f"{summary.done:,} of {counted(summary.tasks, 'run')}"
+        done = f"{summary.done:,} of {format_count(summary.tasks, 'run')}"
     missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
     return f"Nothing wrong was found in {done}{missed}{_unharmed(summary)}."
 
@@ -71,7 +71,7 @@ def _unharmed(summary: Summary) -> str:
         judged = f"more than the {share} of {summary.too_unharmed[0]} runs that are allowed"
     else:
         judged = f"within the {share} that are allowed"
-    return f"; no fault took effect in {counted(count, 'run')}, which is {judged}"
+    return f"; no fault took effect in {format_count(count, 'run')}, which is {judged}"
 
 
 def _self_test(canary: CanarySummary | None) -> str:
@@ -80,7 +80,7 @@ def _self_test(canary: CanarySummary | None) -> str:
         return "There was no self-test: no bug was planted to prove that the campaign finds bugs."
     if canary.caught:
         return f"Self-test passed: the planted bug {canary.bug} was found in run {canary.runs}."
-    runs = counted(canary.runs, "run")
+    runs = format_count(canary.runs, "run")
     return (
         f"Self-test failed: the planted bug {canary.bug} was not found in {runs}, "
         "so valid runs mean nothing."

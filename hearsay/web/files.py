@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.report.wording import shortened
+from hearsay.report.wording import shorten
 
 LINES_MAX: Final = 400
 """The number of lines of a file that fit on one page."""
@@ -73,7 +73,7 @@ def lines_of(path: Path, first: int, text: str) -> Lines:
             continue
         if len(shown) == LINES_MAX:
             return Lines(shown=tuple(shown), more=number)
-        shown.append((number, shortened(line, LINE_CHARACTERS_MAX)))
+        shown.append((number, shorten(line, LINE_CHARACTERS_MAX)))
     return Lines(shown=tuple(shown), more=None)
 
 

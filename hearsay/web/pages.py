@@ -18,7 +18,7 @@ from hearsay.histories.quantities import describe_duration
 from hearsay.report.measurements import FunctionRow
 from hearsay.report.page import verdict_remark
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE
-from hearsay.runs.options import shown
+from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
@@ -115,7 +115,7 @@ class Comparison:
     faults: tuple[ComparisonRow, ...]
 
 
-def compared(left: RunPage, right: RunPage) -> Comparison:
+def compare_runs(left: RunPage, right: RunPage) -> Comparison:
     """Compare two runs: their configurations, verdicts, operations and faults."""
     return Comparison(
         left=left,
@@ -155,7 +155,7 @@ def _configuration(record: RunRecord) -> dict[str, str]:
     return {
         "started": record.started,
         "world": "live" if record.world is None else "simulated",
-        **shown(record.config),
+        **format_options(record.options),
         "code": record.commit or "unknown",
         "campaign": record.campaign or "none",
     }

@@ -26,7 +26,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.op import SECOND
-from hearsay.report.wording import shortened
+from hearsay.report.wording import shorten
 from hearsay.runs.store import RunDirectory
 from hearsay.wall_clock import pause, utc_now
 
@@ -173,7 +173,7 @@ class ProgressReader:
             self._seconds.append((0, bool(self._faults)))
 
     def _say(self, time: int, text: str) -> None:
-        self._events.append(f"{time / 1e9:7.1f} s  {shortened(text)}")
+        self._events.append(f"{time / 1e9:7.1f} s  {shorten(text)}")
 
 
 async def events_of(run: RunDirectory) -> AsyncIterator[str]:

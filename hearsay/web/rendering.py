@@ -14,7 +14,7 @@ from hearsay.runs.index import WORDS
 STYLE: Final = "hearsay.css"
 
 
-def rendered(template: str, **values: object) -> str:
+def render(template: str, **values: object) -> str:
     """Return the page that ``template`` and ``values`` make, ready to be written as UTF-8."""
     return _environment().get_template(template).render(**values)
 

@@ -6,6 +6,7 @@ expected of the cluster, the fault's colour in reports) is derived from the one 
 
 from __future__ import annotations
 
+import re
 from enum import Flag, auto
 from typing import Final
 
@@ -40,7 +41,7 @@ class Effect(Flag):
 _EFFECTS: Final = {
     Effect.CUTS_LINKS: "isolate halves majorities-ring bridge one-way shun sieve non-transitive"
     " flapping-primary",
-    Effect.DISTURBS_LINKS: "slow weather reset refuse throttle half-open crowd drop-request"
+    Effect.DISTURBS_LINKS: "slow lossy weather reset refuse throttle half-open crowd drop-request"
     " drop-reply duplicate delay reorder fail slow-close",
     Effect.ENDS_PROCESS: "kill lose-power tear-log",
     Effect.ENDS_PROCESS | Effect.HANDS_OVER: "terminate",
@@ -58,6 +59,13 @@ _EFFECTS: Final = {
 
 EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in kinds.split()}
 """The effects of each kind of fault, keyed by its name in the journal."""
+
+_FORMER_NAME: Final = re.compile(rb'("(?:kind|condition|faults)":\s*(?:\[[^]{]*)?)"weather"')
+
+
+def rename_former_kinds(stored: bytes) -> bytes:
+    """Return stored JSON with today's names for faults: "lossy" was once called "weather"."""
+    return _FORMER_NAME.sub(rb'\1"lossy"', stored)
 
 
 def effects_of(kind: str) -> Effect:

@@ -14,7 +14,13 @@ from msgspec import Struct
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progress, TextFile
-from hearsay.histories.formats.syntax.edn import Fault, spans, unfinished, values, without_comments
+from hearsay.histories.formats.syntax.edn import (
+    Fault,
+    spans,
+    unfinished_error,
+    values,
+    without_comments,
+)
 
 LONG: Final = 2**21
 """The file size in bytes from which it pays to load the compiled EDN parser, ``edn_kernel``."""
@@ -62,13 +68,13 @@ class Documents:
             try:
                 chunk, end, closing = _next(text, place, closing, read, is_last=piece is None)
             except Fault as fault:
-                raise self.source.broken(fault.problem, place.after(text, fault.at)) from fault
+                raise self.source.error_at(fault.problem, place.after(text, fault.at)) from fault
             if end:
                 yield chunk
                 place, text, enough = place.after(text, end), text[end:], 0
             elif len(text) > VALUE_MAX:
                 begin = len(text) - len(text.lstrip(_BLANK))
-                raise self.source.broken(
+                raise self.source.error_at(
                     f"a value is longer than {VALUE_MAX:,} characters", place.after(text, begin)
                 )
             else:
@@ -93,7 +99,7 @@ class Documents:
             try:
                 list(spans(chunk.text))
             except Fault as fault:
-                return self.source.broken(fault.problem, chunk.place.after(chunk.text, fault.at))
+                return self.source.error_at(fault.problem, chunk.place.after(chunk.text, fault.at))
         raise AssertionError("no deeply nested value was found when the file was read again")
 
 
@@ -121,7 +127,7 @@ def _next(
     found, end = _whole_values(whole, likely_end, read)
     if is_last:
         if whole[end:].strip(_BLANK) or closing:
-            raise unfinished(whole)
+            raise unfinished_error(whole)
         end = len(text)
     return Chunk(place, whole[:end], found), end, closing
 

@@ -22,7 +22,7 @@ import msgspec
 from msgspec import Struct, field
 
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.jepsen import Strange, numbered
+from hearsay.histories.formats.jepsen import Strange, number_clients
 
 _Steps: TypeAlias = "list[Data]"
 _TO_THE_END: Final = "\0"
@@ -141,11 +141,14 @@ class _Operation(_Part, frozen=True):
     @property
     def actions(self) -> list[tuple[_Action, _Result]]:
         """Return what an answered request did, with the results.  Raises ValueError."""
-        asked, told = self.input, self.output
-        if asked.type == "range" and asked.range and told.range:
-            return [(_Action("range-operation", asked.range), told.range)]
-        if asked.type == "txn" and asked.txn and told.txn:
-            actions, results = asked.txn.branch(failure=told.txn.failure), told.txn.results or ()
+        asked, output = self.input, self.output
+        if asked.type == "range" and asked.range and output.range:
+            return [(_Action("range-operation", asked.range), output.range)]
+        if asked.type == "txn" and asked.txn and output.txn:
+            actions, results = (
+                asked.txn.branch(failure=output.txn.failure),
+                output.txn.results or (),
+            )
             if len(actions) == len(results):
                 return list(zip(actions, results, strict=True))
         raise ValueError("has neither an error nor one result for each part of the request")
@@ -184,7 +187,7 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
             )
             ended = None if kind == "info" else operation.returned
             entries += (asked, msgspec.structs.replace(asked, type=kind, time=ended, error=error))
-    return numbered(entries)
+    return number_clients(entries)
 
 
 def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
@@ -203,8 +206,10 @@ def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
 
 def _is_answered(operation: _Operation) -> bool:
     """Return whether this is a range or a transaction that ended without an error."""
-    told = operation.output
-    return operation.input.type in {"range", "txn"} and not (told.is_unknown or told.client_error)
+    output = operation.output
+    return operation.input.type in {"range", "txn"} and not (
+        output.is_unknown or output.client_error
+    )
 
 
 class _Store:
@@ -232,7 +237,7 @@ class _Store:
 
     def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:
         """Return the transactions that an operation stands for, each with the type of its end."""
-        asked, told = operation.input, operation.output
+        asked, output = operation.input, operation.output
         found: list[tuple[str, _Steps]] = []
         reason = f"{asked.type} requests that show no value and change none"
         if asked.type == "leaseRevoke" and asked.lease_revoke and asked.lease_revoke.id:
@@ -246,7 +251,7 @@ class _Store:
         elif asked.type == "txn" and asked.txn:
             branches = (False, True) if asked.txn.conditions else (False,)
             found = [
-                ("info" if told.is_unknown else "fail", _writes(asked.txn.branch(failure=each)))
+                ("info" if output.is_unknown else "fail", _writes(asked.txn.branch(failure=each)))
                 for each in branches
             ]
         found = [(kind, steps) for kind, steps in found if steps]
@@ -256,12 +261,16 @@ class _Store:
 
     def _compared(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads that the conditions of an answered transaction amount to."""
-        asked, told = operation.input.txn, operation.output.txn
-        if asked is None or told is None:
+        asked, output = operation.input.txn, operation.output.txn
+        if asked is None or output is None:
             return
         for each in asked.conditions or ():
             value = self._value_at.get((each.key, each.expected_revision))
-            if told.failure or each.expected_version or (each.expected_revision and value is None):
+            if (
+                output.failure
+                or each.expected_version
+                or (each.expected_revision and value is None)
+            ):
                 self._left_out["comparisons that show no value"] += 1
             else:
                 yield ["r", each.key, value if each.expected_revision else None]

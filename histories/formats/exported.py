@@ -22,14 +22,14 @@ import msgspec
 
 from hearsay.histories.call import Call, Outcome, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
+from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Unreadable, unknown_field
+from hearsay.histories.formats.codecs.base import in_edn, in_words
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, Form, LeftOut, Unreadable, unknown_field
-from hearsay.histories.formats.forms.base import in_edn, in_words
 from hearsay.histories.formats.jepsen import Jepsen, Strange
 from hearsay.histories.formats.jepsen_writer import NEMESIS, Line, lines_of
 from hearsay.histories.formats.syntax.edn import values
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos, Op, ProcessId, changed
+from hearsay.histories.op import Nanos, Op, ProcessId, replace_fields
 
 _Decoded = TypeVar("_Decoded")
 
@@ -47,24 +47,24 @@ class Export(NamedTuple):
     inexact: int
 
 
-def export(history: History, form: Form, events: Sequence[Event] = ()) -> Export:
+def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Export:
     """Write a history as EDN.
 
     Args:
         history: The operations and faults.
-        form: The form in which the export will be read back.
+        codec: The form in which the export will be read back.
         events: The journal, if the history is a run's. Without it, the export is plain.
     """
     lines = lines_of(_unlabelled(history))
     entries = list(Jepsen({}).entries(_parsed(lines)))
-    suited = form.suited_to(entries)
+    suited = codec.suited_to(entries)
     exact: dict[int, str] = {}
     for asked, answered in _calls(entries):
         assert answered is not None, "the writer completes every call"
         op = lines[answered.number].op
         if op is not None and not _is_read_as(op, suited, asked, answered):
-            told = (_checksum(asked, answered), op.call, op.outcome)
-            exact[answered.number] = f", :{_OURS} {_quoted(told)}"
+            exchange = (_checksum(asked, answered), op.call, op.outcome)
+            exact[answered.number] = f", :{_OURS} {_quoted(exchange)}"
     if events:
         lines = [replace(line, more=line.more + exact.get(at, "")) for at, line in enumerate(lines)]
         lines += map(_line_of, (e for e in events if not isinstance(e, Invoked | Completed)))
@@ -82,7 +82,7 @@ def opening_in(line: str) -> Opened | None:
 
 
 def events_in(
-    maps: Iterable[tuple[int, Data]], form: Form, jepsen: Jepsen, left_out: Counter[str]
+    maps: Iterable[tuple[int, Data]], codec: Codec, jepsen: Jepsen, left_out: Counter[str]
 ) -> dict[int, Event]:
     """Return the journal in the records of an export, in order, by the index of the record.
 
@@ -91,7 +91,7 @@ def events_in(
     """
     records = dict(maps)
     entries = list(jepsen.entries(records.items()))
-    suited = form.suited_to(entries)
+    suited = codec.suited_to(entries)
     events: dict[int, Event] = {
         entry.number: _decoded(entry.value, Event, entry.number, "value")  # type: ignore[arg-type]  # A union.
         for entry in jepsen.nemesis
@@ -133,7 +133,7 @@ def _unlabelled(history: History) -> History:
     if len(stores) != 1 or others:
         return history
     calls = (msgspec.structs.replace(op.call, key="") for op in history.ops)
-    ops = tuple(changed(op, call=call) for op, call in zip(history.ops, calls, strict=True))
+    ops = tuple(replace_fields(op, call=call) for op, call in zip(history.ops, calls, strict=True))
     return replace(history, ops=ops)
 
 
@@ -156,21 +156,21 @@ def _calls(entries: Iterable[HistoryEntry]) -> Iterable[tuple[HistoryEntry, Hist
     return calls.values()
 
 
-def _is_read_as(op: Op, form: Form, asked: HistoryEntry, answered: HistoryEntry) -> bool:
+def _is_read_as(op: Op, codec: Codec, asked: HistoryEntry, answered: HistoryEntry) -> bool:
     try:
-        return list(form.read(asked, answered)) == [Exchange(op.call, op.outcome)]
+        return list(codec.read(asked, answered)) == [Exchange(op.call, op.outcome)]
     except Unreadable:
         return False
 
 
 def _readings(
-    form: Form, asked: HistoryEntry, answered: HistoryEntry | None, exact: Data
+    codec: Codec, asked: HistoryEntry, answered: HistoryEntry | None, exact: Data
 ) -> Iterable[Exchange | LeftOut]:
     if answered is None or exact is None:
-        return form.read(asked, answered)
+        return codec.read(asked, answered)
     checksum, call, outcome = _decoded(exact, tuple[int, Call, Outcome], answered.number, _OURS)
     if checksum != _checksum(asked, answered):
-        return *form.read(asked, answered), _EDITED
+        return *codec.read(asked, answered), _EDITED
     return (Exchange(call, outcome),)
 
 

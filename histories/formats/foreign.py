@@ -11,12 +11,12 @@ from typing import Final
 
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import dbcop, isolation, porcupine
+from hearsay.histories.formats.codec import Codec, Unreadable
+from hearsay.histories.formats.codecs.transactions import LISTS, UsualOnLists
 from hearsay.histories.formats.documents import Documents
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.exported import events_in
-from hearsay.histories.formats.form import Form, Unreadable
-from hearsay.histories.formats.forms.transactions import LISTS, UsualOnLists
-from hearsay.histories.formats.jepsen import Jepsen, Strange, numbered
+from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.logs import LogFile
 from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.source import Place, Progress, TextFile
@@ -42,7 +42,7 @@ class _Parsed:
 def read_foreign(
     sources: Sequence[TextFile],
     format_: str,
-    form: Form,
+    codec: Codec,
     *,
     renamed: Mapping[str, str],
     time_unit: str | None,
@@ -56,10 +56,10 @@ def read_foreign(
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
     with _placed(sources, format_):
-        parsed = _parse(sources, format_, form, renamed, progress)
+        parsed = _parse(sources, format_, codec, renamed, progress)
         made = assemble(
             parsed.entries,
-            form,
+            codec,
             nemesis=parsed.nemesis,
             nil_is_absent=format_.startswith("porcupine"),
             in_order=format_ not in _WITHOUT_ORDER,
@@ -71,7 +71,7 @@ def read_foreign(
 
 
 def read_export(
-    source: TextFile, form: Form, renamed: Mapping[str, str], progress: Progress
+    source: TextFile, codec: Codec, renamed: Mapping[str, str], progress: Progress
 ) -> tuple[History, tuple[Event, ...], tuple[tuple[str, int], ...]]:
     """Read the export of a run; return its history, its journal, and what was left out.
 
@@ -80,7 +80,7 @@ def read_export(
     """
     left_out = Counter[str]()
     with _placed([source], "jepsen-edn"):
-        events = events_in(Documents(source).maps(progress), form, Jepsen(renamed), left_out)
+        events = events_in(Documents(source).maps(progress), codec, Jepsen(renamed), left_out)
     history = pair(events.values(), file=str(source.path), lines=(at + 1 for at in events))
     return history, tuple(events.values()), tuple(left_out.items())
 
@@ -92,10 +92,10 @@ def _placed(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
         yield
     except Strange as strange:
         source, place = _place(sources, format_, strange.number, strange.field)
-        raise source.broken(strange.problem, place, strange.field or None) from strange
+        raise source.error_at(strange.problem, place, strange.field or None) from strange
     except Unreadable as error:
         source, place = _place(sources, format_, error.entry.number, error.field)
-        raise source.broken(error.problem, place, error.field) from error
+        raise source.error_at(error.problem, place, error.field) from error
     except RecursionError as error:
         raise Documents(sources[0]).too_deep() from error
 
@@ -103,7 +103,7 @@ def _placed(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
 def _parse(
     sources: Sequence[TextFile],
     format_: str,
-    form: Form,
+    codec: Codec,
     renamed: Mapping[str, str],
     progress: Progress,
 ) -> _Parsed:
@@ -126,10 +126,10 @@ def _parse(
         case "isolation-text":
             parsed.entries = isolation.entries_of(source.lines(progress))
         case _:
-            usual = UsualOnLists if form == LISTS and not renamed else None
+            usual = UsualOnLists if codec == LISTS and not renamed else None
             file = _log(source, format_) if format_ in _LOGS else Documents(source, usual)
             jepsen = Jepsen(renamed)
-            parsed.entries = numbered(list(jepsen.entries(file.maps(progress))))
+            parsed.entries = number_clients(list(jepsen.entries(file.maps(progress))))
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
             if isinstance(file, LogFile):
                 parsed.left_out += file.left_out

@@ -15,8 +15,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.histories.formats.codecs.base import in_words
 from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
-from hearsay.histories.formats.forms.base import in_words
 
 NEMESIS: Final = "nemesis"
 TYPES: Final = ("invoke", "ok", "fail", "info")
@@ -40,7 +40,7 @@ class Jepsen:
     Attributes:
         renamed: Maps function names in the file to the names to use instead.
         clients: A temporary, negative process number for each client that has only a name. The
-            function ``numbered`` assigns real ones once the whole file is read.
+            function ``number_clients`` assigns real ones once the whole file is read.
         nemesis: The entries of the nemesis that were read so far.
         nameless: The invocations without a process that have no completion yet, by their index.
         notes: Sentences about how the entries were read.
@@ -137,19 +137,19 @@ class Jepsen:
         return fitting[0]
 
 
-def _completes(told: Mapping[Data, Data], asked: Mapping[Data, Data]) -> bool:
-    """Return whether the completion ``told`` may belong to the invocation ``asked``."""
+def _completes(answered: Mapping[Data, Data], asked: Mapping[Data, Data]) -> bool:
+    """Return whether the completion ``answered`` may belong to the invocation ``asked``."""
     return all(
-        told.get(name) is None or _fills_in(told[name], asked.get(name))
+        answered.get(name) is None or _fills_in(answered[name], asked.get(name))
         for name in ("f", "key", "value")
     )
 
 
-def _fills_in(told: Data, asked: Data) -> bool:
-    """Return whether ``told`` equals ``asked`` wherever that is not nil."""
-    if isinstance(told, list) and isinstance(asked, list):
-        return len(told) == len(asked) and all(map(_fills_in, told, asked))
-    return asked is None or told == asked
+def _fills_in(answered: Data, asked: Data) -> bool:
+    """Return whether ``answered`` equals ``asked`` wherever that is not nil."""
+    if isinstance(answered, list) and isinstance(asked, list):
+        return len(answered) == len(asked) and all(map(_fills_in, answered, asked))
+    return asked is None or answered == asked
 
 
 def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
@@ -177,7 +177,7 @@ def _unused(entry: Mapping[Data, Data]) -> tuple[str, ...]:
     return tuple(str(name) for name in entry if name not in _ORDINARY)
 
 
-def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:
+def number_clients(entries: list[HistoryEntry]) -> list[HistoryEntry]:
     """Give an unused process number to each client that has a name instead of a number.
 
     In ``entries``, such clients have temporary negative numbers (see ``Jepsen.clients``).

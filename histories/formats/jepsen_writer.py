@@ -35,8 +35,8 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.ending import final_indices
+from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.forms.base import in_edn
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.histories.values import same
@@ -189,7 +189,7 @@ def _ending(call: Call, outcome: Outcome) -> tuple[str, str | None]:
 
 def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> str:
     """Return the ``:value`` of a completion, or of an invocation if ``answered`` is ``None``."""
-    told = answered[0] if answered else None
+    output = answered[0] if answered else None
     match call:
         case Txn(micro=micro) if is_bank:
             if answered is None:
@@ -201,7 +201,7 @@ def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> 
         case Transfer(source=source, target=target, amount=amount):
             return f"{{:amount {amount}, :from {in_edn(source)}, :to {in_edn(target)}}}"
         case Read() | Dequeue() | GenerateId():
-            return _edn(call.key, told)
+            return _edn(call.key, output)
         case Write(value=value):
             return _edn(call.key, value)
         case CompareAndSet(expected=expected, replacement=replacement):
@@ -211,11 +211,11 @@ def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> 
         case Append() | Add() | Enqueue():
             return _edn(call.key, call.element)
         case Remove() | Contains():
-            return _edn(call.key, call.element if told in (None, UNTOLD) else told)
+            return _edn(call.key, call.element if output in (None, UNTOLD) else output)
         case Increment(by=by):
             return _edn(call.key, by)
-        case Acquire() if told is not None:
-            return f"[{in_edn(call.key)} {{:fence {in_edn(_data(told))}}}]"
+        case Acquire() if output is not None:
+            return f"[{in_edn(call.key)} {{:fence {in_edn(_data(output))}}}]"
         case Acquire() | Release():
             return _edn(call.key, call.permits)
         case _:

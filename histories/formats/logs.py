@@ -61,8 +61,8 @@ class LogFile:
         lines = self._entries(progress)
         latest = 0
         while found := list(islice(lines, _BATCH)):
-            told = self._values(found)
-            for (number, parts), said in zip(found, told, strict=True):
+            parsed = self._values(found)
+            for (number, parts), said in zip(found, parsed, strict=True):
                 entry: dict[Data, Data] = {
                     "process": parts["process"].removeprefix(":"),
                     "type": parts["type"],
@@ -109,7 +109,7 @@ class LogFile:
             elif may_go_on and not _BROKEN_ENTRY.match(line):
                 self.left_out["lines after the first line of an error"] += 1
             else:
-                raise self.source.broken(
+                raise self.source.error_at(
                     "must have the form 'process :type :f value', as in a Jepsen log",
                     Place(number + 1, 1),
                 )
@@ -119,17 +119,17 @@ class LogFile:
         # The value of a nemesis entry need not be EDN.
         texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in found]
         try:
-            told = values("\n".join(texts))
+            parsed = values("\n".join(texts))
         except (ValueError, RecursionError):
-            told = []
-        if len(told) == len(found):
-            return cast("list[list[Data]]", told)
+            parsed = []
+        if len(parsed) == len(found):
+            return cast("list[list[Data]]", parsed)
         for (number, parts), text in zip(found, texts, strict=True):
             try:
                 values(text)
             except (ValueError, RecursionError) as error:
                 place = Place(number + 1, parts.start("value") + 1)
-                raise self.source.broken("is not EDN", place, "value") from error
+                raise self.source.error_at("is not EDN", place, "value") from error
         raise AssertionError("these lines' EDN values parse one by one, but not when joined")
 
 

@@ -15,8 +15,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.histories.formats.codecs.base import in_words
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.forms.base import in_words
 from hearsay.histories.formats.times import Times
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import Nanos
@@ -40,13 +40,13 @@ class _Fault:
 
     Attributes:
         begun: The first entry of the nemesis action that starts the fault.
-        told: The latest entry of that same action; it usually says which nodes were hit.
+        last_entry: The latest entry of that same action; it usually says which nodes were hit.
         undone: The latest entry of the action that stops the fault.
     """
 
     begun: HistoryEntry
     began: Nanos
-    told: HistoryEntry
+    last_entry: HistoryEntry
     undone: HistoryEntry | None = None
     ended: Nanos | None = None
 
@@ -92,7 +92,7 @@ def faults_of(
         if same is None:
             faults.append(_Fault(entry, now, entry))
         else:
-            same.told = entry
+            same.last_entry = entry
             if not same.lasts:
                 same.ended = now
     return tuple(_window(fault, latest) for fault in faults)
@@ -109,12 +109,12 @@ def _moments(
 
 
 def _window(fault: _Fault, latest: Nanos) -> FaultWindow:
-    value, undone = fault.told.value, fault.undone
+    value, undone = fault.last_entry.value, fault.undone
     names = list(value) if isinstance(value, list | dict) else []
     return FaultWindow(
         kind=fault.begun.f.removeprefix("start-") if fault.begun.f != "start" else "nemesis",
         nodes=tuple(map(str, names)) if all(isinstance(name, str) for name in names) else (),
-        detail=fault.told.error or in_words(value),
+        detail=fault.last_entry.error or in_words(value),
         began=fault.began,
         ended=latest if fault.ended is None else fault.ended,
         evidence="" if undone is None else undone.error or in_words(undone.value),

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
+from hearsay.histories.formats.codec import Codec, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.form import Form, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import Times, times_of
 from hearsay.histories.history import History
@@ -32,7 +32,7 @@ class Assembled(NamedTuple):
 
 def assemble(
     entries: Sequence[HistoryEntry],
-    form: Form,
+    codec: Codec,
     *,
     nemesis: Sequence[HistoryEntry] = (),
     nil_is_absent: bool = False,
@@ -47,14 +47,14 @@ def assemble(
 
     Args:
         entries: In the order of the file, without those of the nemesis.
-        form: Says what the entries mean.
+        codec: Says what the entries mean.
         nemesis: The entries of the nemesis, which become faults.
-        nil_is_absent: See ``Form.suited_to``.
+        nil_is_absent: See ``Codec.suited_to``.
         in_order: True if the entries are roughly in the order in which they happened.
         time_unit: The unit of the entries' times; see ``times_of``.
 
     Raises:
-        Unreadable: The entries of a process are out of order, or an entry does not fit the form.
+        Unreadable: The entries of a process are out of order, or an entry does not fit the codec.
     """
     are_invoked = not entries or any(entry.type == "invoke" for entry in entries)
     times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
@@ -66,7 +66,7 @@ def assemble(
         spans = _lone_completions(entries, times)
         notes = notes if times.measured else (NO_ORDER,)
     spans.sort()
-    suited = form.suited_to(entries, nil_is_absent=nil_is_absent)
+    suited = codec.suited_to(entries, nil_is_absent=nil_is_absent)
     free = max((entry.process for entry in entries), default=0) + 1
     ops = tuple(_operations(spans, suited, free, left_out))
     faults = faults_of(nemesis, entries, times)
@@ -134,13 +134,13 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
 
 
 def _operations(
-    spans: Sequence[_Span], form: Form, free: int, left_out: Counter[str]
+    spans: Sequence[_Span], codec: Codec, free: int, left_out: Counter[str]
 ) -> Iterator[Op]:
     """Yield the operations for the calls in ``spans``.  ``free`` is the first unused process."""
     last_calls = {asked.process: at for _, at, _, asked, _ in spans}
     index = 0
     for began, at, ended, asked, answered in spans:
-        for part, reading in enumerate(form.read(asked, answered)):
+        for part, reading in enumerate(codec.read(asked, answered)):
             if isinstance(reading, LeftOut):
                 left_out[reading.reason] += 1
                 continue

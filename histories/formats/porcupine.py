@@ -20,11 +20,11 @@ from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
+from hearsay.histories.formats.codecs.base import DELETES, READS, in_words, is_integer, is_same
+from hearsay.histories.formats.codecs.registers import PREVIOUS
 from hearsay.histories.formats.dates import parse_time
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.forms.base import DELETES, READS, in_words, is_integer, is_same
-from hearsay.histories.formats.forms.registers import PREVIOUS
-from hearsay.histories.formats.jepsen import Strange, numbered
+from hearsay.histories.formats.jepsen import Strange, number_clients
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
 """Matches the line that holds the history in an HTML visualization written by Porcupine."""
@@ -108,17 +108,17 @@ def operations_of(
         if called is None or (returned is None and fields.get("return") is not None):
             raise Strange("an operation needs the fields Call and Return, with times", number)
         is_open = returned is None or _is_open_end(called, returned)
-        asked, told = _Struct(fields.get("input")), _Struct(fields.get("output"))
+        asked, output = _Struct(fields.get("input")), _Struct(fields.get("output"))
         op = asked.take(*_OPS)
         if not isinstance(op, str | int):
             raise Strange(
                 "needs a field Op that names the call, such as get, put or cas", number, "Input"
             )
         f = _function(op, renamed)
-        key, given, error = asked.take("key", "k"), _argument(f, asked), _error_in(told)
-        says_nothing = not error and not told.has(*_VALUES, *_PRESENCE)
-        answer = _answer(f, told)
-        if says_nothing and (f in READS or f in _TAKES) and any(told.rest("Output")):
+        key, given, error = asked.take("key", "k"), _argument(f, asked), _error_in(output)
+        says_nothing = not error and not output.has(*_VALUES, *_PRESENCE)
+        answer = _answer(f, output)
+        if says_nothing and (f in READS or f in _TAKES) and any(output.rest("Output")):
             # To go on would take the answer as "nothing was there".
             raise Strange("has no field Value with the answer of this call", number, "Output")
         if given is None and f in _WRITES and any(asked.rest("Input")):
@@ -137,7 +137,7 @@ def operations_of(
             asked=given,
             answered=answer,
             error=error,
-            unused=(*others, *asked.rest("Input"), *told.rest("Output")),
+            unused=(*others, *asked.rest("Input"), *output.rest("Output")),
         )
 
 
@@ -202,7 +202,7 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
         )
         ended = replace(asked, type=kind, value=answered, time=_ended(each), error=error)
         entries += (replace(asked, unused=each.unused), ended)
-    return numbered(entries)
+    return number_clients(entries)
 
 
 def _new(part: Data) -> tuple[str, ...]:
@@ -259,10 +259,16 @@ def _telling_old(operations: Sequence[Operation]) -> set[str]:
     answering: set[str] = set()
     differing: set[str] = set()
     for each in operations:
-        given, told = each.asked, each.answered
-        if each.f in _WRITES and _ending(each)[0] == "ok" and type(told) is type(given) is not bool:
-            is_new = str(told).endswith(str(given)) if each.f == "append" else is_same(told, given)
-            answering.update([each.f] if told else ())
+        given, output = each.asked, each.answered
+        if (
+            each.f in _WRITES
+            and _ending(each)[0] == "ok"
+            and type(output) is type(given) is not bool
+        ):
+            is_new = (
+                str(output).endswith(str(given)) if each.f == "append" else is_same(output, given)
+            )
+            answering.update([each.f] if output else ())
             differing.update(() if is_new else [each.f])
     return answering & differing
 
@@ -350,30 +356,30 @@ def _argument(f: str, given: _Struct) -> Data:
     return value
 
 
-def _answer(f: str, told: _Struct) -> Data:
+def _answer(f: str, output: _Struct) -> Data:
     """Return the answer in an Output; false stands for "not there" and for "not done"."""
-    there, done = told.flag(*_PRESENCE), told.flag(*_SUCCESS)
+    there, done = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
     answer: Data
     if f in READS or f in _TAKES:
-        value, version = told.take(*_VALUES), told.take("version")
+        value, version = output.take(*_VALUES), output.take("version")
         is_absent = there is False or (there is None and done is False and not value)
         answer = None if is_absent else value if version is None else [value, version]
     elif f in _LOOKUPS:
-        answer = there if there is not None else done if done is not None else told.take(*_VALUES)
+        answer = there if there is not None else done if done is not None else output.take(*_VALUES)
     elif done is False and (f == "cas" or there is None):
         # With a field for reads beside it, the flag is one that only a compare-and-set sets.
         answer = False
-    elif told.has(*_PREVIOUS) and (f != "cas" or done is None):
-        old = told.take(*_PREVIOUS)
+    elif output.has(*_PREVIOUS) and (f != "cas" or done is None):
+        old = output.take(*_PREVIOUS)
         answer = {PREVIOUS: None if there is False or old == "" else old}
     else:
-        answer = True if f == "cas" and done is True else told.take(*_VALUES)
-    told.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
+        answer = True if f == "cas" and done is True else output.take(*_VALUES)
+    output.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
     return answer
 
 
-def _error_in(told: _Struct) -> str:
-    is_unknown, error = told.flag("unknown"), _error(told.take("err", "error"))
+def _error_in(output: _Struct) -> str:
+    is_unknown, error = output.flag("unknown"), _error(output.take("err", "error"))
     return "unknown" if is_unknown else error
 
 
@@ -389,9 +395,9 @@ def _described(
     parts = _DESCRIBED.fullmatch(text.strip())
     if parts is None:
         raise Strange(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
-    f, given, told = _function(parts["f"], renamed), _listed(parts["given"]), parts["told"] or ""
-    answers = _listed(told[1:-1] if told.startswith("(") else told)
-    is_bare = not told.startswith(("'", '"'))
+    f, given, output = _function(parts["f"], renamed), _listed(parts["given"]), parts["told"] or ""
+    answers = _listed(output[1:-1] if output.startswith("(") else output)
+    is_bare = not output.startswith(("'", '"'))
     is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
     if len(answers) > 1 and not is_versioned:
         raise Strange(f"{text[:60]!r} has more than one answer", line)
@@ -402,10 +408,10 @@ def _described(
         if is_versioned:
             value, version, error = answers
             return f, key, None, [value, _integer(version)], _error(error)
-        is_error = is_bare and (told in _UNKNOWN or _NEGATIVE.search(told.lower()))
-        return f, key, None, answers[0] if answers else None, told if is_error else ""
+        is_error = is_bare and (output in _UNKNOWN or _NEGATIVE.search(output.lower()))
+        return f, key, None, answers[0] if answers else None, output if is_error else ""
     answer, error = answers[0] if answers else None, ""
-    if answer in ("true", "false") or (f == "cas" and told == "fail"):
+    if answer in ("true", "false") or (f == "cas" and output == "fail"):
         answer = answer == "true"
     elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):
         answer, error = None, _error(answer)

@@ -15,9 +15,9 @@ import msgspec
 
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
 from hearsay.histories.formats.foreign import read_export, read_foreign
-from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.operations import unknown_fields
 from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, sources_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
@@ -70,7 +70,7 @@ class Reading:
 
 def read_history(
     path: Path,
-    form: Form,
+    codec: Codec,
     *,
     format: str | None = None,  # noqa: A002  Users know it by this name.
     rename: Mapping[str, str] = MappingProxyType({}),
@@ -82,7 +82,7 @@ def read_history(
     Args:
         path: The file, perhaps compressed with gzip, a directory of a Jepsen store, or a report of
             etcd's robustness tests.  A blank file is an empty history.
-        form: Says what the entries of other tools mean.  Our own journals do not need it.
+        codec: Says what the entries of other tools mean.  Our own journals do not need it.
         format: One of ``FORMATS``; by default the beginning of the file decides.
         rename: Maps function names in the file to the names to use instead.
         time_unit: The unit of the file's times, a key of ``UNITS``; by default it is guessed.
@@ -98,7 +98,7 @@ def read_history(
     beginning = source.beginning(_LOOKED_AT)
     chosen = "etcd-report" if len(sources) > 1 else format or _format_of(source, beginning)
     if time_unit is not None and chosen not in _WITH_ANY_UNIT:
-        raise source.broken(f"--time-unit does not apply to the format {chosen}: leave it out")
+        raise source.error_at(f"--time-unit does not apply to the format {chosen}: leave it out")
     match chosen:
         case "journal":
             return _journal(source, progress)
@@ -106,11 +106,11 @@ def read_history(
             text = "".join(source.pieces(progress))
             return Reading(_notation(text, str(source.path)), chosen)
         case "jepsen-edn" if beginning.startswith(EXPORT_BEGINS) and time_unit is None:
-            history, events, left_out = read_export(source, form, rename, progress)
+            history, events, left_out = read_export(source, codec, rename, progress)
             return Reading(history, chosen, left_out=left_out, events=events)
         case _:
             made = read_foreign(
-                sources, chosen, form, renamed=rename, time_unit=time_unit, progress=progress
+                sources, chosen, codec, renamed=rename, time_unit=time_unit, progress=progress
             )
             return Reading(format=chosen, **made._asdict())
 
@@ -138,7 +138,7 @@ def _format_of(source: TextFile, beginning: str) -> str:
     for name, pattern in _BEGINNINGS:
         if pattern.match(start):
             return name
-    raise source.broken(
+    raise source.error_at(
         f"unknown format: the file begins with {start[:20]!a}, but must be a journal, EDN, JSON, "
         "a Jepsen log or notation (see docs/histories.md)",
         BEGINNING,
@@ -222,7 +222,9 @@ def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
     text = next(islice(source.lines(), error.line - 1, None), "")
     if len(text) > _PLACED_MAX:
         return error
-    return source.broken(error.problem, Place(error.line, _column(text, error.field)), error.field)
+    return source.error_at(
+        error.problem, Place(error.line, _column(text, error.field)), error.field
+    )
 
 
 def _column(line: str, field: str | None) -> int:

@@ -139,12 +139,12 @@ class TextFile:
                     unpacked, before, taken = unpacked + len(block), taken, packed.tell()
                     progress(taken - before)
                     if unpacked > max(_UNPACKED_FREE, _UNPACKED_TIMES * taken):
-                        raise self.broken(
+                        raise self.error_at(
                             f"the file unpacks to over {_UNPACKED_TIMES} times its size,"
                             " which is implausible for a history"
                         )
                     if (nul := piece.find("\0")) >= 0:
-                        raise self.broken(
+                        raise self.error_at(
                             "contains a zero byte: is the file damaged?", place.after(piece, nul)
                         )
                     yield piece
@@ -154,7 +154,7 @@ class TextFile:
         except OSError as error:
             raise self._unreadable(error) from error
         except (EOFError, zlib.error) as error:
-            raise self.broken(f"the gzip file is damaged: {error}", place) from error
+            raise self.error_at(f"the gzip file is damaged: {error}", place) from error
 
     def lines(self, progress: Progress = lambda _: None) -> Iterator[str]:
         """Yield the text line by line.  Raises the same errors as ``pieces``."""
@@ -164,13 +164,13 @@ class TextFile:
             yield from lines
             number += len(lines)
             if len(rest) > VALUE_MAX:
-                raise self.broken(
+                raise self.error_at(
                     f"the line is longer than {VALUE_MAX:,} characters", Place(number, 1)
                 )
         if rest:
             yield rest
 
-    def broken(
+    def error_at(
         self, problem: str, place: Place | None = None, field: str | None = None
     ) -> MalformedHistory:
         """Return the error to raise for ``problem``; it names this file and ``place``."""
@@ -192,7 +192,7 @@ class TextFile:
         try:
             return decoder.decode(block, final=not block)
         except UnicodeDecodeError as error:
-            raise self.broken(
+            raise self.error_at(
                 f"not UTF-8: {error.reason}, byte 0x{error.object[error.start]:02x}",
                 place.after(error.object[: error.start].decode()),
             ) from error

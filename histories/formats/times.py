@@ -18,9 +18,9 @@ from operator import le, lt
 from statistics import median_low
 from typing import Final
 
+from hearsay.histories.formats.codec import Unreadable
 from hearsay.histories.formats.dates import parse_date, parse_time
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import counted_phrase, describe_duration
 from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds
@@ -76,11 +76,11 @@ def times_of(
     numbered = range(len(entries))
     if not timed:
         return Times(numbered, measured=False, notes=(UNTIMED,))
-    told, unit, notes = _converted(timed, numbers, unit)
-    ordered = all(map(le, told, islice(told, 1, None)))
+    known_times, unit, notes = _converted(timed, numbers, unit)
+    ordered = all(map(le, known_times, islice(known_times, 1, None)))
     if len(timed) < len(entries):
         share = f"{len(timed):,} of {len(entries):,} entries have a time"
-        if not ordered and not _is_jitter(timed, told):
+        if not ordered and not _is_jitter(timed, known_times):
             untimed = next(
                 entry for entry in entries if entry.time is None and entry.type != "info"
             )
@@ -88,15 +88,15 @@ def times_of(
             raise Unreadable(problem, untimed, "time")
         note = f"Only {share}: events are numbered in the order of the file, from 0."
         return Times(numbered, measured=False, notes=(note,))
-    if ordered and len(told) > 1 and told[0] == told[-1]:
+    if ordered and len(known_times) > 1 and known_times[0] == known_times[-1]:
         note = "All entries have the same time: events are numbered in the order of the file."
         return Times(numbered, measured=False, notes=(note,))
     if not ordered:
-        told, changes = _mended(entries, told, in_order=in_order)
+        known_times, changes = _mended(entries, known_times, in_order=in_order)
         notes += changes
-    elif in_order and not all(map(lt, told, islice(told, 1, None))):
-        told = _untied(entries, told)
-    return Times(told, measured=True, notes=notes, unit=unit)
+    elif in_order and not all(map(lt, known_times, islice(known_times, 1, None))):
+        known_times = _untied(entries, known_times)
+    return Times(known_times, measured=True, notes=notes, unit=unit)
 
 
 def unit_note(unit: str) -> str:
@@ -159,27 +159,29 @@ def _converted(
         unit = "ns"
     elif unit is None and (unit := guess_unit(numbers)) and unit != "ns":
         notes = (unit_note(unit),)
-    told = in_nanoseconds(numbers, unit or "ns")
-    if (latest := max(told)) + len(told) >= FOREVER:
+    known_times = in_nanoseconds(numbers, unit or "ns")
+    if (latest := max(known_times)) + len(known_times) >= FOREVER:
         problem = "is more than 292 years (2**63 ns) after the first entry"
-        raise Unreadable(problem, entries[told.index(latest)], "time")
-    return told, unit, notes
+        raise Unreadable(problem, entries[known_times.index(latest)], "time")
+    return known_times, unit, notes
 
 
 def _mended(
-    entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool
+    entries: Sequence[HistoryEntry], known_times: list[int], *, in_order: bool
 ) -> tuple[list[int], tuple[str, ...]]:
-    """Return the times to use when ``told`` contradicts the order of the file, and notes on them.
+    """Return the times to use when ``known_times`` contradicts the file's order, and notes.
 
     If the disorder is jitter, the calls' intervals are widened to allow for both orders. If it is
     more, or the order of the file means nothing (``in_order`` is false), only the times count.
     """
-    own = _in_order_of_processes(entries, told)
+    own = _in_order_of_processes(entries, known_times)
     if not in_order:
-        raised = [new - old for new, old in zip(own, told, strict=True) if new > old]
+        raised = [new - old for new, old in zip(own, known_times, strict=True) if new > old]
         return own, (f"{_disorder(raised)}: each process keeps its order.",) if raised else ()
-    latest = accumulate(told, max)
-    late = _disorder([top - time for top, time in zip(latest, told, strict=True) if top > time])
+    latest = accumulate(known_times, max)
+    late = _disorder(
+        [top - time for top, time in zip(latest, known_times, strict=True) if top > time]
+    )
     if not _is_jitter(entries, own):
         return own, (
             f"{late}: events are ordered by their times, not by their position in the file.",

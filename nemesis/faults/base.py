@@ -98,7 +98,7 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         """
         raise NotImplementedError
 
-    def unsuited(self, system: Any) -> str | None:
+    def why_unsuited(self, system: Any) -> str | None:
         """Return why the fault cannot work on ``system``, or ``None`` if it can.
 
         It need not check that the system has the interfaces in ``self.needs``.

@@ -47,7 +47,7 @@ class ClockFault(NodeFault, frozen=True):
 class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
     """A fault that sets the target's clocks forward or back.
 
-    A negative ``offset_ns`` sets a clock back. The clocks of Hearsay's own nodes cannot run
+    A negative ``offset_ns`` sets a clock back. The clocks of the built-in nodes cannot run
     backwards, so they stand still for that long instead. Undoing the fault does not correct the
     clock: it runs on from the time that it shows.
     """

@@ -29,10 +29,10 @@ from hearsay.system_under_test.conditions import (
     Cut,
     Distribution,
     Flapping,
-    Meddled,
-    Meddling,
+    Lossy,
+    RpcFault,
+    RpcFaultKind,
     Slow,
-    Weather,
     describe_condition,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Partitionable, together
@@ -58,7 +58,7 @@ class Imposed(LinkFault, frozen=True):
     async def undo(self, links: frozenset[Link], system: Partitionable) -> Evidence:
         return await system.lift(links, self.condition)
 
-    def unsuited(self, system: Partitionable) -> str | None:
+    def why_unsuited(self, system: Partitionable) -> str | None:
         return system.cannot_suffer(self.condition)
 
 
@@ -343,7 +343,7 @@ class ResetConnections(LinkFault, frozen=True, tag="reset"):
         return Evidence()
 
 
-class BadWeather(Imposed, frozen=True, tag="weather"):
+class LossyLinks(Imposed, frozen=True, tag="lossy"):
     """A fault that loses, repeats and delays messages between the target and other nodes.
 
     ``loss``, ``duplication`` and ``straggling`` (a delay) are probabilities per message. Later
@@ -361,8 +361,8 @@ class BadWeather(Imposed, frozen=True, tag="weather"):
         _ = self.condition  # The condition's constructor validates the values.
 
     @property
-    def condition(self) -> Weather:
-        return Weather(self.loss, self.duplication, self.straggling)
+    def condition(self) -> Lossy:
+        return Lossy(self.loss, self.duplication, self.straggling)
 
     def describe(self) -> str:
         whom, chances = describe_target(self.target), describe_condition(self.condition)
@@ -377,16 +377,16 @@ PartitionFault: TypeAlias = (
     Isolate | Halves | MajoritiesRing | Bridge | OneWay | Shun | Sieve | NonTransitive
 )
 NetworkFault: TypeAlias = (
-    PartitionFault | FlappingPrimary | SlowLinks | Impair | ResetConnections | BadWeather
+    PartitionFault | FlappingPrimary | SlowLinks | Impair | ResetConnections | LossyLinks
 )
 
 
 def _repeats(condition: Condition) -> bool:
     match condition:
-        case Weather(duplication=share):
+        case Lossy(duplication=share):
             return share > 0
-        case Meddled(how=how):
-            return how is Meddling.DUPLICATE
+        case RpcFault(how=how):
+            return how is RpcFaultKind.DUPLICATE
         case _:
             return False
 

@@ -45,7 +45,7 @@ class Kill(EndingFault, frozen=True, tag="kill"):
 class Terminate(EndingFault, frozen=True, tag="terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
-    In Hearsay's own cluster, a leader first tries to hand over its leadership.
+    In the built-in cluster, a leader first tries to hand over its leadership.
     """
 
     needs = (Terminable, Killable)

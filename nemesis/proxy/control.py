@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Self, TypeAlias, assert_never
 
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.proxy.connection import Address
 from hearsay.nemesis.proxy.evidence import evidence_of, summary
@@ -24,12 +24,12 @@ from hearsay.system_under_test.conditions import (
     Cut,
     Flapping,
     HalfOpen,
-    Meddled,
+    Lossy,
     Refusing,
+    RpcFault,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 
@@ -253,7 +253,7 @@ class ProxyLayer:
         """
         carrying = self._carrying(self._gate(link) for link in links)
         broken = sum(proxy.reset() for proxy in carrying)
-        return Evidence(f"broke {counted(broken, 'connection')}", broken > 0)
+        return Evidence(f"broke {format_count(broken, 'connection')}", broken > 0)
 
     async def heal(self) -> str:
         """Lift all conditions, as ``lift`` does.
@@ -289,10 +289,10 @@ class ProxyLayer:
                 for gate in gates:
                     for proxy in self._carrying([gate]):
                         proxy.desert(gate)
-            case Weather():
+            case Lossy():
                 for proxy in carrying:
                     proxy.tell_calls_apart()
-            case Meddled():
+            case RpcFault():
                 opened = {gate.link for gate in gates}
                 for (link, _), proxy in self._proxies.items():
                     if link in opened:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, assert_never
 
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.nemesis.proxy.gate import LinkCounts
 from hearsay.system_under_test.conditions import (
     Condition,
@@ -16,13 +16,13 @@ from hearsay.system_under_test.conditions import (
     Cut,
     Flapping,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.control import UNMET, Evidence
 
@@ -44,13 +44,13 @@ _SAID: Final = (
 )
 """The words for each counter of a link, as (field of ``LinkCounts``, verb, noun)."""
 
-_MEDDLED: Final = {
-    Meddling.DROP_REQUEST: "requests_dropped",
-    Meddling.DROP_REPLY: "replies_dropped",
-    Meddling.DUPLICATE: "requests_repeated",
-    Meddling.DELAY: "requests_delayed",
-    Meddling.REORDER: "requests_overtaken",
-    Meddling.FAIL: "requests_failed",
+_RPC_FAULTS: Final = {
+    RpcFaultKind.DROP_REQUEST: "requests_dropped",
+    RpcFaultKind.DROP_REPLY: "replies_dropped",
+    RpcFaultKind.DUPLICATE: "requests_repeated",
+    RpcFaultKind.DELAY: "requests_delayed",
+    RpcFaultKind.REORDER: "requests_overtaken",
+    RpcFaultKind.FAIL: "requests_failed",
 }
 
 
@@ -85,11 +85,11 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
             return ("connections_deserted",)
         case SlowClose():
             return ("ends_delayed",)
-        case Weather():
+        case Lossy():
             requests = ("requests_dropped", "requests_repeated", "requests_delayed")
             return (*requests, "replies_dropped", "replies_delayed")
-        case Meddled(how=how):
-            return (_MEDDLED[how],)
+        case RpcFault(how=how):
+            return (_RPC_FAULTS[how],)
         case _:
             assert_never(condition)
 
@@ -98,4 +98,4 @@ def _total(did: str, amounts: list[int], unit: str) -> str:
     links = sum(1 for amount in amounts if amount)
     if not links:
         return ""
-    return f"{did} {counted(sum(amounts), unit)} on {counted(links, 'link')}"
+    return f"{did} {format_count(sum(amounts), unit)} on {format_count(links, 'link')}"

@@ -13,12 +13,12 @@ from hearsay.system_under_test.conditions import (
     Draw,
     Flapping,
     HalfOpen,
-    Meddled,
+    Lossy,
     Refusing,
+    RpcFault,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
     drawn_latency,
 )
 from hearsay.system_under_test.control import Link
@@ -50,7 +50,7 @@ class LinkCounts:
         requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
             Requests from the link's source that a fault dropped, repeated, and so on.
         replies_dropped: Replies lost to a fault on this link. For the link from A to B, these are
-            B's replies to A under ``DROP_REPLY``, and A's replies to B under ``Weather``.
+            B's replies to A under ``DROP_REPLY``, and A's replies to B under ``Lossy``.
         replies_delayed: Replies sent by the link's source that a fault delayed.
     """
 
@@ -138,7 +138,7 @@ class Gate:
         self._slow_close_s = 0.0
         self._bytes_per_s = 0
         self.connections_max: int | None = None
-        self.calls: tuple[Weather | Meddled, ...] = ()
+        self.calls: tuple[Lossy | RpcFault, ...] = ()
         refused = False
         for condition in self._conditions:
             match condition:
@@ -156,7 +156,7 @@ class Gate:
                     self.half_open = True
                 case SlowClose(latency_ns=latency_ns):
                     self._slow_close_s += latency_ns / 1e9
-                case Weather() | Meddled():
+                case Lossy() | RpcFault():
                     self.calls += (condition,)
                 case Flapping():
                     pass  # ``ProxyLayer`` imposes and lifts a ``Cut`` in turns.

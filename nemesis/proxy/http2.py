@@ -299,7 +299,7 @@ class Hop:
             if name <= KNOWN_SETTING_MAX and name not in OUR_OWN
         }
 
-    def widened(self, frame: WindowUpdateFrame) -> None:
+    def widen(self, frame: WindowUpdateFrame) -> None:
         """Handle a WINDOW_UPDATE frame: enlarge the send window, and send what was waiting."""
         size = frame.window_increment
         if frame.stream_id:

@@ -49,7 +49,7 @@ class Multiplexed(Protocol):
 
     def join_replies(self, calls: Sequence[InnerCall]) -> bytes: ...
 
-    def renumbered(self, request: InnerCall, number: int) -> InnerCall: ...
+    def renumber(self, request: InnerCall, number: int) -> InnerCall: ...
 
     def failure(self, number: int, status: int, details: str) -> InnerCall:
         """Return a reply that ends the call ``number`` with this gRPC status."""
@@ -82,5 +82,5 @@ class MessageSplitter:
             yield flag, message
 
 
-def framed(message: bytes, flag: int = 0) -> bytes:
+def frame_message(message: bytes, flag: int = 0) -> bytes:
     return PREFIX.pack(flag, len(message)) + message

@@ -41,11 +41,17 @@ from hearsay.nemesis.proxy.http2 import (
     Outflow,
     Reset,
 )
-from hearsay.nemesis.proxy.messages import COPY, InnerCall, MessageSplitter, Multiplexed, framed
+from hearsay.nemesis.proxy.messages import (
+    COPY,
+    InnerCall,
+    MessageSplitter,
+    Multiplexed,
+    frame_message,
+)
 from hearsay.system_under_test.conditions import (
     OVERTAKEN_MAX_NS,
     Fate,
-    Meddling,
+    RpcFaultKind,
     fate_of_reply,
     fate_of_request,
 )
@@ -179,7 +185,7 @@ class ConnectionRelay:
                 case PingFrame():
                     other.say(frame)
                 case WindowUpdateFrame():
-                    hop.widened(frame)
+                    hop.widen(frame)
                 case GoAwayFrame():
                     if not from_client and frame.last_stream_id != _LAST_STREAM:
                         self._server_leaves = True
@@ -246,12 +252,12 @@ class ConnectionRelay:
         return (self._server if to_server else self._client).drop_waiting() or bool(lost)
 
     def _hold(self, fate: Fate, go: Callable[[], None], *, to_server: bool = True) -> None:
-        if fate.how is Meddling.REORDER:
+        if fate.how is RpcFaultKind.REORDER:
             self._forward.counts.requests_overtaken += 1
             due = self._now + OVERTAKEN_MAX_NS / 1e9
         else:
             due = self._now + fate.late_ns / 1e9
-        self._waiting.append(_Waiting(due, fate.how is Meddling.REORDER, to_server, go))
+        self._waiting.append(_Waiting(due, fate.how is RpcFaultKind.REORDER, to_server, go))
 
     # --- requests ----------------------------------------------------------------------
 
@@ -287,12 +293,12 @@ class ConnectionRelay:
             self._send(stream, call)
             return call
         fate = self._request_fate(method)
-        call.reply_lost = fate.how is Meddling.DROP_REPLY
+        call.reply_lost = fate.how is RpcFaultKind.DROP_REPLY
         if fate.status:
             self._fail(call, fate.status)
         elif not fate.lost:
             for number in (stream, *(0 for _ in range(fate.copies - 1))):
-                if fate.late_ns or fate.how is Meddling.REORDER:
+                if fate.late_ns or fate.how is RpcFaultKind.REORDER:
                     self._send_later(fate, number, call)
                 else:
                     self._send(number, call)
@@ -376,7 +382,7 @@ class ConnectionRelay:
         except ValueError:
             inner = None
         if inner is None:
-            flow.put(Data(framed(message, flag), end=False))
+            flow.put(Data(frame_message(message, flag), end=False))
             return
         passed: list[InnerCall] = []
         failed: list[InnerCall] = []
@@ -386,12 +392,12 @@ class ConnectionRelay:
             copies = [request]
             for _ in range(fate.copies - 1):
                 self._copies += 1
-                copies.append(self._multiplexed.renumbered(request, COPY + self._copies))
-            if fate.how is Meddling.DROP_REPLY:
+                copies.append(self._multiplexed.renumber(request, COPY + self._copies))
+            if fate.how is RpcFaultKind.DROP_REPLY:
                 shared.replies_lost.add(request.number)
             if fate.status:
                 failed.append(self._multiplexed.failure(request.number, fate.status, DETAILS))
-            elif fate.late_ns or fate.how is Meddling.REORDER:
+            elif fate.late_ns or fate.how is RpcFaultKind.REORDER:
                 self._hold(fate, partial(self._pass_on, flow, copies))
             elif not fate.lost:
                 passed += copies
@@ -402,12 +408,12 @@ class ConnectionRelay:
             if not call.reply_begun:
                 call.reply_begun = call.headed = True
                 call.reply.put(Headers(_ANSWER, end=False))
-            data = framed(self._multiplexed.join_replies(failed))
+            data = frame_message(self._multiplexed.join_replies(failed))
             call.reply.put(Data(data, end=False))
 
     def _pass_on(self, flow: Outflow, requests: list[InnerCall]) -> None:
         assert self._multiplexed is not None
-        flow.put(Data(framed(self._multiplexed.join_requests(requests)), end=False))
+        flow.put(Data(frame_message(self._multiplexed.join_requests(requests)), end=False))
 
     def _cancelled(self, frame: RstStreamFrame) -> None:
         call = self._calls.pop(frame.stream_id, None)
@@ -488,7 +494,7 @@ class ConnectionRelay:
         except ValueError:
             inner = None
         if inner is None:
-            call.reply.put(Data(framed(message, flag), end=False))
+            call.reply.put(Data(frame_message(message, flag), end=False))
             return
         passed: list[InnerCall] = []
         for reply in inner:
@@ -508,7 +514,7 @@ class ConnectionRelay:
 
     def _answer(self, call: _Call, replies: list[InnerCall]) -> None:
         assert self._multiplexed is not None
-        call.reply.put(Data(framed(self._multiplexed.join_replies(replies)), end=False))
+        call.reply.put(Data(frame_message(self._multiplexed.join_replies(replies)), end=False))
 
     def _end_reply(self, stream: int, end: bool) -> None:
         number, call = self._answered.get(stream, (0, None))

@@ -73,7 +73,7 @@ class ChildProcess:
         self._asked_to_end = False
         self._obeys = obeys
         self._hearing: asyncio.Task[None] | None = None
-        self._told = 0
+        self._request_count = 0
         self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
@@ -158,12 +158,12 @@ class ChildProcess:
         if self._process is None or not self.running:
             raise ProcessFailed(f"{self.name} is not running")
         assert self._process.stdin is not None
-        self._told += 1
-        number = self._told
-        told = msgspec.json.encode({"number": number, "command": command}) + b"\n"
+        self._request_count += 1
+        number = self._request_count
+        line = msgspec.json.encode({"number": number, "command": command}) + b"\n"
         answer: asyncio.Future[dict[str, Any]] = asyncio.get_running_loop().create_future()
         self._answers[number] = answer
-        self._process.stdin.write(told)
+        self._process.stdin.write(line)
         if self.paused:
             return {}
         return await answer

@@ -34,7 +34,7 @@ class _Address(NamedTuple):
     port: int
 
 
-def connected(roots: Mapping[str, int]) -> set[tuple[str, str]]:
+def connected_pairs(roots: Mapping[str, int]) -> set[tuple[str, str]]:
     """Return each pair of different nodes that hold the two ends of a connection, in both orders.
 
     ``roots`` maps each node to the ID of its top process; all its descendants belong to the node.

@@ -18,7 +18,7 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import Op, changed
+from hearsay.histories.op import Op, replace_fields
 from tests.ops import op_of
 
 
@@ -99,9 +99,9 @@ def spoiled_history(rng: random.Random, shape: Shape) -> History:
         at = rng.randrange(len(ops))
         op = ops[at]
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = changed(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = replace_fields(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
         elif isinstance(op.outcome, Ok):
-            ops[at] = changed(op, outcome=Failed("spoiled"))
+            ops[at] = replace_fields(op, outcome=Failed("spoiled"))
     return History.of(ops)
 
 
@@ -110,7 +110,7 @@ def nonsense_history(rng: random.Random, shape: Shape) -> History:
     ops = list(correct_history(rng, shape).ops)
     for at, op in enumerate(ops):
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = changed(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = replace_fields(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
     return History.of(ops)
 
 

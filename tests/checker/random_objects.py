@@ -31,7 +31,7 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import Op, changed
+from hearsay.histories.op import Op, replace_fields
 from tests.checker.random_histories import Shape, _attempts, _history, _outcome
 from tests.checker.sequential import (
     COUNTER,
@@ -112,10 +112,10 @@ def spoiled_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
             and type(other.call) is type(one.call)
             and rng.random() < 0.6
         ):
-            ops[one.index] = changed(one, outcome=other.outcome)
-            ops[other.index] = changed(other, outcome=one.outcome)
+            ops[one.index] = replace_fields(one, outcome=other.outcome)
+            ops[other.index] = replace_fields(other, outcome=one.outcome)
         else:
-            ops[one.index] = changed(one, outcome=_other_outcome(rng, one, ops))
+            ops[one.index] = replace_fields(one, outcome=_other_outcome(rng, one, ops))
     return History.of(ops)
 
 
@@ -128,7 +128,7 @@ def shuffled_history(rng: random.Random, shape: Shape, subject: Subject) -> Hist
             sorts.setdefault(type(op.call), []).append(op)
     for alike in sorts.values():
         for op, other in zip(alike, rng.sample(alike, len(alike)), strict=True):
-            ops[op.index] = changed(op, outcome=other.outcome)
+            ops[op.index] = replace_fields(op, outcome=other.outcome)
     return History.of(ops)
 
 

@@ -156,7 +156,7 @@ def _run_counter(state: State, call: Call) -> tuple[Answer, State] | None:
             raise AssertionError(call)
 
 
-def _told_or_same(call: Call, given: Answer, right: Answer) -> bool:
+def _is_silent_or_same(call: Call, given: Answer, right: Answer) -> bool:
     return (isinstance(call, Increment) and not given) or list(map(identity, given)) == list(
         map(identity, right)
     )
@@ -257,7 +257,7 @@ PRIORITY_QUEUE = Sequential(
     (),
     taking_from(lambda state: state.index(min(state))),  # type: ignore[type-var]
 )
-COUNTER = Sequential("counter", (0,), _run_counter, _told_or_same)
+COUNTER = Sequential("counter", (0,), _run_counter, _is_silent_or_same)
 MUTEX = semaphore(1)
 
 

@@ -113,12 +113,12 @@ def test_a_fault_shorter_than_patience_needs_none() -> None:
     assert kinds(story, fault("kill", ("n0",), 200, 290)) == set()
 
 
-def test_nothing_is_expected_without_a_majority_in_peace_or_in_bad_weather() -> None:
+def test_nothing_is_expected_without_a_majority_in_peace_or_in_loss() -> None:
     story = quiet()
     story["n0"].append(RoleChanged(at=200, role="follower", term=1))
     story["n1"].append(RoleChanged(at=450, role="leader", term=2))
     for events in (
-        fault("weather", ("n0",), 150, 400),
+        fault("lossy", ("n0",), 150, 400),
         fault("isolate", ("n1", "n2"), 150, 400),
         fault("lose-disk", ("n1",), 50, 60),
     ):
@@ -166,7 +166,7 @@ def test_how_a_node_was_chosen_does_not_matter() -> None:
     assert kinds(led_on, cut) == {"leads without a majority"}
 
 
-def test_who_is_asked_to_lead_has_to_win() -> None:
+def test_node_asked_to_lead_has_to_win() -> None:
     story = quiet()
     story["n0"].append(TermAdopted(at=410, term=2))
     story["n1"].append(RoleChanged(at=405, role="candidate", term=2))
@@ -196,7 +196,7 @@ def test_one_whose_links_are_only_slow_may_lead_on() -> None:
     assert kinds(quiet(), slow) == set()
 
 
-def test_what_a_leader_appends_is_committed_everywhere() -> None:
+def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
     story = quiet()
     story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     assert kinds(story, ()) == {"nothing is committed"}

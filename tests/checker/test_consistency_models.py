@@ -68,7 +68,7 @@ def test_some_models_cannot_be_compared(one: str, other: str) -> None:
     assert one not in implied_by(other)
 
 
-def test_what_rules_out_a_model_rules_out_all_stronger_ones() -> None:
+def test_anomaly_that_rules_out_a_model_rules_out_all_stronger_ones() -> None:
     for anomaly in RULES_OUT:
         out = set(ruled_out_by([anomaly]))
         for model in IMPLIES:

@@ -44,7 +44,7 @@ def test_just_the_guilty_are_left_and_in_their_order(guilty: set[int]) -> None:
 
 
 @given(st.lists(st.integers(0, 20), min_size=1, max_size=15))
-def test_what_is_left_fails_and_does_not_without_any_one_item(items: list[int]) -> None:
+def test_reduced_input_fails_and_does_not_without_any_one_item(items: list[int]) -> None:
     # The test is not monotone: a part may fail although a larger one does not.
 
     def fails(chosen: tuple[int, ...]) -> bool:

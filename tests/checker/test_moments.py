@@ -21,11 +21,11 @@ def anomaly(*evidence: int, at: int | None = None, culprit: int | None = None) -
     return Anomaly(kind="k", source="s", evidence=evidence, explanation="e", at=at, culprit=culprit)
 
 
-def test_it_is_the_last_answer_of_the_evidence() -> None:
+def test_moment_is_the_last_answer_of_the_evidence() -> None:
     assert moments(anomaly(0, 1, 2), anomaly(0)) == [10, 50]
 
 
-def test_it_is_the_answer_of_the_culprit_if_there_is_one() -> None:
+def test_moment_is_the_answer_of_the_culprit_if_there_is_one() -> None:
     assert moments(anomaly(0, 2, culprit=0)) == [10]
 
 

@@ -34,7 +34,7 @@ from hearsay.histories.call import (
 from hearsay.histories.columns import SAMPLES, observing, to_columns
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
-from hearsay.judging.question import CheckOptions, question_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 from tests.ops import op_of
@@ -62,7 +62,7 @@ def checkers() -> Iterator[tuple[str, Checker]]:
             if condition is Condition.SEQUENTIAL or has_values(model):
                 yield f"{condition.value} {name}", WeakerChecker(model, condition)
     for name in PEERS:
-        for checker in question_of(CheckOptions(workload=name)).checkers:
+        for checker in check_spec_of(CheckOptions(workload=name)).checkers:
             yield f"history of {name}", checker
     for name, workload in WORKLOADS.items():
         for checker in workload.checkers():
@@ -109,15 +109,15 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
 
 @pytest.mark.parametrize("name", dict.fromkeys((*WORKLOADS, *PEERS)))
 def test_the_calls_of_another_workload_are_never_valid(name: str) -> None:
-    question = question_of(CheckOptions(workload=name))
-    known = question.form.vocabulary
+    spec = check_spec_of(CheckOptions(workload=name))
+    known = spec.codec.vocabulary
     for call in CALLS:
         if known.knows(call) or known.steps.issuperset(functions_of(call)):
             continue  # A single step is a transaction, too.
         for count in range(3):
             outcome = Ok((1,) * count)
             if answers(call, outcome):
-                for checker in question.checkers:
+                for checker in spec.checkers:
                     verdict = judged(checker, [(call, outcome)])
                     assert not isinstance(verdict, Valid), (call, outcome)
 
@@ -146,7 +146,7 @@ def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Cal
         )
         if answers(call, outcome)
     ]
-    told = [observes(op.call, op.outcome) for op in ops]
-    assert any(told) == (f in OBSERVING)
+    is_observation = [observes(op.call, op.outcome) for op in ops]
+    assert any(is_observation) == (f in OBSERVING)
     if not isinstance(call, Txn):
-        assert observing(to_columns(ops)).tolist() == told
+        assert observing(to_columns(ops)).tolist() == is_observation

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hearsay.checker.reasons import Reason, grouped, reasons_of
+from hearsay.checker.reasons import Reason, group_reasons, reasons_of
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
@@ -26,17 +26,17 @@ def test_the_most_frequent_reasons_come_first_and_answers_have_none() -> None:
 
 
 def test_numbers_and_addresses_do_not_tell_reasons_apart() -> None:
-    told = (
+    reasons = (
         Reason("failed", "no connection to 127.0.0.1:4711 (errno 111)", 2),
         Reason("failed", "no connection to 127.0.0.1:4712 (errno 111)", 3),
         Reason("unknown", "object at 0x7f00dead", 1),
         Reason("unknown", "object at 0x7f00beef", 1),
         Reason("unknown", "no connection to 127.0.0.1:4711 (errno 111)", 1),
     )
-    joined = grouped(told)
+    joined = group_reasons(reasons)
     assert joined == (
         Reason("failed", "no connection to … (errno …)", 5),
         Reason("unknown", "object at …", 2),
         Reason("unknown", "no connection to 127.0.0.1:4711 (errno 111)", 1),
     )
-    assert grouped((*joined, told[0]))[0].count == 7
+    assert group_reasons((*joined, reasons[0]))[0].count == 7

@@ -125,7 +125,7 @@ def test_a_run_with_answers_reads_and_overlap_is_not_vacuous() -> None:
     assert verdict.note == "2 answers that revealed state; up to 2 concurrent operations"
 
 
-def test_what_transactions_read_counts_as_read() -> None:
+def test_reads_in_transactions_count_as_reads() -> None:
     history = parse_history(
         """
         0: txn { append x 1; read x } -> [1]  [1, 3]

@@ -13,7 +13,7 @@ from hearsay.checker.verdict import (
     Observations,
     Valid,
     combine,
-    concluded,
+    conclude,
 )
 
 READS = Observations(used=3, what="reads", left_out=(("reads of nil", 2),))
@@ -26,20 +26,20 @@ def test_a_valid_verdict_cannot_rest_on_nothing() -> None:
         Valid(NOTHING)
 
 
-def test_what_was_observed_decides_between_valid_and_unknown() -> None:
-    assert concluded((), READS, "1 key") == Valid(READS, "3 reads; 1 key; left out: 2 reads of nil")
-    assert concluded((), NOTHING, "1 key") == Inconclusive(
+def test_observations_decide_between_valid_and_unknown() -> None:
+    assert conclude((), READS, "1 key") == Valid(READS, "3 reads; 1 key; left out: 2 reads of nil")
+    assert conclude((), NOTHING, "1 key") == Inconclusive(
         Cause.NOTHING_TO_CHECK,
         "nothing was observed: no reads (left out: 2 reads of nil; 1 key)",
     )
 
 
-def test_what_was_found_is_invalid_even_where_nothing_was_observed() -> None:
-    assert concluded([LOST], NOTHING) == Invalid((LOST,), "left out: 2 reads of nil")
+def test_anomaly_is_invalid_even_where_nothing_was_observed() -> None:
+    assert conclude([LOST], NOTHING) == Invalid((LOST,), "left out: 2 reads of nil")
 
 
 def test_many_anomalies_of_a_kind_are_counted() -> None:
-    verdict = concluded([LOST] * (SHOWN_MAX + 5), Observations(used=1, what="reads"))
+    verdict = conclude([LOST] * (SHOWN_MAX + 5), Observations(used=1, what="reads"))
     assert verdict == Invalid((LOST,) * SHOWN_MAX, f"{SHOWN_MAX + 5} lost", more=5)
     both = Invalid((LOST,) * (2 * SHOWN_MAX), f"{SHOWN_MAX + 5} lost; {SHOWN_MAX + 5} lost", 10)
     assert combine([verdict, verdict]) == both

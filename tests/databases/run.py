@@ -131,8 +131,8 @@ TRIALS: Final = (
     Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
-    Trial(f"--system maelstrom {_GOSSIP} --faults partition,weather,pause,skew --time 15"),
-    Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "lost-element"),
+    Trial(f"--system maelstrom {_GOSSIP} --faults partition,lossy,pause,skew --time 15"),
+    Trial(f"--system maelstrom {_ONCE} --faults partition,lossy --time 15", "lost-element"),
 )
 
 

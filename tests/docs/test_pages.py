@@ -56,7 +56,7 @@ def anchor_of(title: str) -> str:
 @pytest.mark.deep
 @pytest.mark.live
 @pytest.mark.parametrize("page", TESTED, ids=lambda page: page.stem)
-def test_what_a_page_says_to_type_does_what_it_says(page: Path, tmp_path: Path) -> None:
+def test_commands_on_a_page_do_what_it_says(page: Path, tmp_path: Path) -> None:
     for name in ("docs", "campaigns"):
         (tmp_path / name).symlink_to(ROOT / name)
     blocks = list(blocks_of(page))

@@ -38,7 +38,7 @@ from hearsay.histories.op import Nanos, ProcessId
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.question import CONDITIONS
+from hearsay.judging.check_spec import CONDITIONS
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import opening_of, workload_of
 from hearsay.seeds import derive
@@ -115,22 +115,22 @@ class Manners:
     interrupted_at: int | None = None
 
 
-def run_in_memory(config: RunOptions, manners: Manners) -> list[Event]:
-    """Run ``config``, which has no faults, and return the journal."""
-    schedule = plan_faults(config)
-    driver = driver_of(config, workload_of(config), schedule)
+def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
+    """Run ``options``, which has no faults, and return the journal."""
+    schedule = plan_faults(options)
+    driver = driver_of(options, workload_of(options), schedule)
     run = Run(driver, instant)
-    cluster = _Cluster(run, config, manners)
+    cluster = _Cluster(run, options, manners)
     run.client, run.connected = cluster.called, cluster.has_caught_up
     if manners.interrupted_at is not None:
         run.at(manners.interrupted_at, lambda: driver.interrupt("interrupted", run.now))
-    return [opening_of(config, schedule), *run.run().events]
+    return [opening_of(options, schedule), *run.run().events]
 
 
-def judged_in_memory(config: RunOptions, manners: Manners) -> dict[str, Verdict]:
-    """Run ``config``, and return the verdicts by the names of the checkers."""
-    events = run_in_memory(config, manners)
-    checks = checks_of(checkers_of(config), events, pair(events), None, Budget())
+def judged_in_memory(options: RunOptions, manners: Manners) -> dict[str, Verdict]:
+    """Run ``options``, and return the verdicts by the names of the checkers."""
+    events = run_in_memory(options, manners)
+    checks = checks_of(checkers_of(options), events, pair(events), None, Budget())
     return {name: check() for name, check in checks.items()}
 
 
@@ -143,10 +143,10 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
     }
     condition = rng.choice((None, None, None, *DECIDED_FAST))
     may_be_stale = settings.get("consistency") == "eventual"
-    config = RunOptions(
+    run_options = RunOptions(
         seed=seed,
         workload=workload,
-        options=settings,
+        workload_options=settings,
         condition=condition,
         faults=(),
         time_s=calls / rate_hz,
@@ -156,15 +156,17 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
         reads="local" if may_be_stale and rng.random() < 0.7 else "linearizable",
     )
     try:
-        checkers_of(config)
+        checkers_of(run_options)
     except BadInput:  # Not every condition fits every workload.
-        config = structs.replace(config, condition=None)
+        run_options = structs.replace(run_options, condition=None)
     manners = Manners(
         latency=rng.choice((1, 10, 100)) * MS,
         unanswered=rng.choice((0.0, 0.03, 0.2)),
-        interrupted_at=rng.randrange(int(1.5e9 * config.time_s)) if rng.random() < 0.1 else None,
+        interrupted_at=rng.randrange(int(1.5e9 * run_options.time_s))
+        if rng.random() < 0.1
+        else None,
     )
-    return config, manners
+    return run_options, manners
 
 
 def _setting(rng: random.Random, option: Option) -> Setting:
@@ -191,21 +193,21 @@ class _Replica:
 
 
 class _Cluster:
-    def __init__(self, run: Run, config: RunOptions, manners: Manners) -> None:
+    def __init__(self, run: Run, options: RunOptions, manners: Manners) -> None:
         self._run = run
-        self._workload = workload_of(config)
-        self._has_stale_reads = config.reads == Consistency.LOCAL.value
+        self._workload = workload_of(options)
+        self._has_stale_reads = options.reads == Consistency.LOCAL.value
         self._manners = manners
-        self._workers = config.concurrency
-        self._rng = rng = config.stream("memory cluster")
+        self._workers = options.concurrency
+        self._rng = rng = options.stream("memory cluster")
         self._log: list[Entry] = []
         self._written: list[Nanos] = []
         self._newest, self._old, self._age = _Replica(), _Replica(), rng.randint(1, 5)
-        self._replicas = [(_Replica(), rng.randint(0, manners.lag)) for _ in range(config.nodes)]
+        self._replicas = [(_Replica(), rng.randint(0, manners.lag)) for _ in range(options.nodes)]
         self._latest = Ok()
-        self._lends = config.options.get("funds") != "given"
+        self._lends = options.workload_options.get("funds") != "given"
         if not self._lends:
-            accounts = int(config.options.get("accounts", 8))
+            accounts = int(options.workload_options.get("accounts", 8))
             self._write(tuple(Increment(f"a{at}", FUNDS) for at in range(accounts)))
 
     def has_caught_up(self, now: Nanos) -> bool:
@@ -243,7 +245,9 @@ class _Cluster:
         self._latest = outcome if isinstance(outcome, Ok) else self._latest
         if is_heard:
             latency = self._rng.randint(0, self._manners.latency)
-            run.at(run.now + latency, lambda: run.driver.completed(process, outcome, run.now))
+            run.at(
+                run.now + latency, lambda: run.driver.record_completion(process, outcome, run.now)
+            )
 
     def _errs(self, defect: Defect) -> bool:
         return self._manners.defect is defect and self._rng.random() < self._manners.wrong

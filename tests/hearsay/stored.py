@@ -12,5 +12,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 
 def store_run(store: Path, simulated: Simulated) -> RunDirectory:
     plan = simulated.plan
-    record = record_of(plan.config, "hearsay simulate", (), 0, world=plan.world, script=plan.script)
+    record = record_of(
+        plan.options, "hearsay simulate", (), 0, world=plan.world, script=plan.script
+    )
     return write_run(RunStore(store), record, simulated)

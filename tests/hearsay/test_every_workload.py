@@ -41,10 +41,10 @@ def test_a_correct_cluster_is_judged_valid(workload: str) -> None:
 def test_no_correct_cluster_is_ever_accused(workload: str, histories: int) -> None:
     undecided = 0
     for seed in range(histories):
-        config, manners = draw_run(workload, seed)
-        verdicts = judged_in_memory(config, manners)
+        options, manners = draw_run(workload, seed)
+        verdicts = judged_in_memory(options, manners)
         verdict = combine(verdicts.values())
-        assert not isinstance(verdict, Invalid), (seed, config, manners, verdict)
+        assert not isinstance(verdict, Invalid), (seed, options, manners, verdict)
         undecided += isinstance(by_workload(verdicts), Inconclusive)
     # A minority of the runs is too short for a verdict.
     print(f"{workload}: {histories} runs, {undecided} inconclusive")

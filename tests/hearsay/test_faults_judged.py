@@ -12,7 +12,7 @@ from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
 from hearsay.nemesis.fault import CrashAt, Fault, Isolate, Kill
-from hearsay.nemesis.schedule import Timed, arranged
+from hearsay.nemesis.schedule import Timed, arrange
 from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
@@ -24,13 +24,13 @@ NEVER = CrashAt(Leader(), count=1_000_000)
 
 
 def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> Simulated:
-    config = RunOptions(seed=1, time_s=5, rate_hz=50, concurrency=5)
+    options = RunOptions(seed=1, time_s=5, rate_hz=50, concurrency=5)
     steps = [
         Timed(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
         for at, fault in enumerate(faults)
     ]
-    schedule = arranged(steps, 5 * SECOND)
-    return simulate(Plan(config=config, schedule=schedule, world=WorldOptions(nodes=3)))
+    schedule = arrange(steps, 5 * SECOND)
+    return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=3)))
 
 
 def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_one_fault_that_took_effect_is_enough() -> None:
     assert verdict.observed.used == 1
 
 
-def test_what_holds_until_the_end_tells_what_it_did_when_all_is_healed() -> None:
+def test_fault_that_holds_until_the_end_reports_its_effect_when_all_is_healed() -> None:
     simulated = broken_by(Isolate(Leader()), lasts_ns=4 * SECOND)
     (ended,) = (event for event in simulated.events if isinstance(event, FaultEnded))
     assert ended.effect

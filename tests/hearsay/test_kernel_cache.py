@@ -58,7 +58,7 @@ def test_a_kernel_is_compiled_anew_when_a_constant_that_it_imports_changes(
     assert chosen(root, monkeypatch) != before
 
 
-def test_what_the_user_chose_stays(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cache_that_the_user_chose_stays(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NUMBA_CACHE_DIR", "elsewhere")
     use_kernel_cache(root)
     assert os.environ["NUMBA_CACHE_DIR"] == "elsewhere"
@@ -90,12 +90,12 @@ def test_a_read_only_installation_uses_the_home_or_else_a_private_temporary_fold
 def test_kernels_run_without_a_cache_rather_than_from_a_folder_that_others_can_write(
     read_only: Path, trap: str
 ) -> None:
-    private, theirs = read_only / "tmp" / f"hearsay-{os.geteuid()}", read_only / "theirs"
-    theirs.mkdir()
+    private, foreign = read_only / "tmp" / f"hearsay-{os.geteuid()}", read_only / "theirs"
+    foreign.mkdir()
     if trap == "link":
-        private.symlink_to(theirs)
+        private.symlink_to(foreign)
     else:
-        theirs.rename(private).chmod(0o777)
+        foreign.rename(private).chmod(0o777)
     # Numba can cache no function of ``python -c``, just as if it could write nowhere.
     program = (
         "import pathlib, numba; from hearsay.kernel_cache import use_kernel_cache;"

@@ -29,10 +29,10 @@ ON_LINKS = [
 
 
 @pytest.mark.parametrize("kind", ON_LINKS)
-def test_it_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
-    config = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
-    world = WorldOptions(nodes=config.nodes)
-    simulated = simulate(Plan(config=config, schedule=plan_faults(config), world=world))
+def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
+    options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
+    world = WorldOptions(nodes=options.nodes)
+    simulated = simulate(Plan(options=options, schedule=plan_faults(options), world=world))
     began = [event for event in simulated.events if isinstance(event, FaultBegan)]
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]
     assert len(began) == len(ended) >= 2

@@ -62,10 +62,10 @@ def test_pruning_spares_the_runs_of_other_programs(
 
 
 def test_pruning_and_sweeping_follow_no_link(store: Path, outside: Path) -> None:
-    ours, theirs = stored(store, RunOptions(seed=1), valid()), RunStore(outside).find("latest")
-    (ours.path / "data").symlink_to(outside)
-    (store / "register" / "linked").symlink_to(theirs.path)
-    (store / "bank").symlink_to(theirs.path.parent)
+    inside, foreign = stored(store, RunOptions(seed=1), valid()), RunStore(outside).find("latest")
+    (inside.path / "data").symlink_to(outside)
+    (store / "register" / "linked").symlink_to(foreign.path)
+    (store / "bank").symlink_to(foreign.path.parent)
     (store / FILE_NAME).symlink_to(outside / "file")
     assert [run.seed for run in prune(store, RunFilter(), keep=0)] == [1]
     sweep(store, "nightly/1", Findings())
@@ -129,11 +129,11 @@ def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path)
 
 def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:
     (tmp_path / "history.txt").write_text("0: write x 1 [0, 1]\n")
-    (theirs := tmp_path / "history.csv").write_text("precious")
+    (foreign := tmp_path / "history.csv").write_text("precious")
     export = ("export", "history.txt", "--to", "csv")
     assert hearsay_here(*export, cwd=tmp_path).returncode == 2
-    assert theirs.read_text() == "precious"
-    assert hearsay_here(*export, "--out", theirs, cwd=tmp_path).returncode == 0
+    assert foreign.read_text() == "precious"
+    assert hearsay_here(*export, "--out", foreign, cwd=tmp_path).returncode == 0
 
 
 @pytest.mark.parametrize("cluster", ["production", None])

@@ -18,7 +18,7 @@ from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError
-from hearsay.judging.question import CONDITIONS, CheckOptions
+from hearsay.judging.check_spec import CONDITIONS, CheckOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 

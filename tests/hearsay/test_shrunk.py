@@ -22,7 +22,7 @@ FILES = tuple(sorted(SHRUNK.glob("*.json")))
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
 def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
-    assert regression.config.bug == path.stem
+    assert regression.options.bug == path.stem
     assert regression.fails()
 
 
@@ -34,9 +34,9 @@ def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
 def test_a_shrunk_run_is_told_as_it_goes(path: Path, tmp_path: Path, golden: GoldenFiles) -> None:
     regression = read_regression(path)
-    told = replace(regression, story=story_of(regression.plan))
-    if told != regression:
-        golden.check(path, encode(told).decode())
+    retold = replace(regression, story=story_of(regression.plan))
+    if retold != regression:
+        golden.check(path, encode(retold).decode())
     again = tmp_path / path.name
     again.write_bytes(encode(regression))
     assert read_regression(again) == regression

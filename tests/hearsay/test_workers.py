@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from hearsay.errors import EnvironmentFailure
-from hearsay.workers import Crew, spread
+from hearsay.workers import Pool, spread
 
 
 def square(number: int) -> int:
@@ -34,16 +34,16 @@ def test_a_process_that_ends_by_itself_ends_the_work() -> None:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_lost_process_is_replaced_and_its_item_told_of(jobs: int) -> None:
-    told: list[str] = []
+    losses: list[str] = []
 
     def lost(item: int, why: str) -> int:
-        told.append(why)
+        losses.append(why)
         return -item
 
-    with Crew(dies_of_three, jobs, lost=lost) as crew:
-        assert sorted(crew.spread(range(6))) == [(0, 0), (1, 1), (2, 2), (3, -3), (4, 4), (5, 5)]
-        assert sorted(crew.spread(range(3))) == [(0, 0), (1, 1), (2, 2)]
-    assert told == ["worker died (status -9), while doing 3"]
+    with Pool(dies_of_three, jobs, lost=lost) as pool:
+        assert sorted(pool.spread(range(6))) == [(0, 0), (1, 1), (2, 2), (3, -3), (4, 4), (5, 5)]
+        assert sorted(pool.spread(range(3))) == [(0, 0), (1, 1), (2, 2)]
+    assert losses == ["worker died (status -9), while doing 3"]
 
 
 def never_ends_with_one(number: int) -> int:
@@ -56,5 +56,5 @@ def test_a_process_that_takes_too_long_is_ended_and_the_rest_goes_on() -> None:
     def lost(item: int, why: str) -> int:
         return -item if "killed after 0.3 s" in why else -99
 
-    with Crew(never_ends_with_one, 1, lost=lost, seconds_max=0.3) as crew:
-        assert list(crew.spread(range(3))) == [(0, 0), (1, -1), (2, 2)]
+    with Pool(never_ends_with_one, 1, lost=lost, seconds_max=0.3) as pool:
+        assert list(pool.spread(range(3))) == [(0, 0), (1, -1), (2, 2)]

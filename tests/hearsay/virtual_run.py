@@ -141,22 +141,22 @@ class Run:
                     assert_never(effect)
 
     def _completion(self, process: ProcessId, outcome: Outcome) -> Callable[[], tuple[Effect, ...]]:
-        return lambda: self.driver.completed(process, outcome, self.now)
+        return lambda: self.driver.record_completion(process, outcome, self.now)
 
     def _confirmation(self, effect: Effect) -> Callable[[], tuple[Effect, ...]]:
         def confirm() -> tuple[Effect, ...]:
             match effect:
                 case Inject(fault=fault):
-                    return self.driver.injected(fault, "kill", ("n0",), "", self.now)
+                    return self.driver.record_injection(fault, "kill", ("n0",), "", self.now)
                 case Undo(fault=fault):
                     return self.driver.undone(fault, "restarted", self.now)
                 case HealCluster():
-                    return self.driver.healed("healed", self.now)
+                    return self.driver.record_healing("healed", self.now)
                 case ProbeConnectivity():
                     problem = None if self.connected(self.now) else "n1 does not answer"
-                    return self.driver.probed(problem, self.now)
+                    return self.driver.record_probe(problem, self.now)
                 case AwaitSettled():
-                    return self.driver.settled(True, "one leader", self.now)
+                    return self.driver.record_settling(True, "one leader", self.now)
                 case _:
                     raise AssertionError(effect)
 

@@ -7,7 +7,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
@@ -38,7 +38,7 @@ BEGUN: dict[str, tuple[str, dict[str, Value]]] = {
 def test_a_second_run_is_valid_once_its_beginning_is_known(model: str) -> None:
     text, contents = BEGUN[model]
     history, made = parse_history(text), MODELS[model](None)
-    vocabulary = FORMS[model].vocabulary
+    vocabulary = CODECS[model].vocabulary
     functions = vocabulary.functions | vocabulary.steps
     assert isinstance(check(history, made, budget=Budget()), Invalid)
     assert first_seen(history) == contents
@@ -74,7 +74,7 @@ def test_messages_that_nobody_sent_were_in_the_log_before() -> None:
     assert isinstance(judge(KafkaChecker(), begun, Budget()), Valid)
 
 
-def test_what_an_object_cannot_hold_is_refused() -> None:
+def test_initial_value_that_an_object_cannot_hold_is_refused() -> None:
     history = parse_history("0: read k -> 7 [0, 1]")
     with pytest.raises(ValueError, match="k can hold only one value"):
         with_beginning(history, (1, 2), {"read", "write"})

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.formats.read import read_history
@@ -29,7 +29,7 @@ def named(path: Path) -> str:
 
 
 def history_in(path: Path) -> History:
-    return read_history(path, FORMS[path.parent.name]).history
+    return read_history(path, CODECS[path.parent.name]).history
 
 
 @pytest.mark.usefixtures("both_ways")
@@ -42,15 +42,15 @@ def test_the_verdict_is_the_expected_one(path: Path) -> None:
 
 @pytest.mark.parametrize("path", FILES, ids=named)
 def test_our_own_formats_tell_the_same_history(path: Path, tmp_path: Path) -> None:
-    history, form = history_in(path), FORMS[path.parent.name]
+    history, codec = history_in(path), CODECS[path.parent.name]
     notation = tmp_path / "history.txt"
     notation.write_text(print_history(history))
-    assert read_history(notation, form, format="notation").history.ops == history.ops
+    assert read_history(notation, codec, format="notation").history.ops == history.ops
     journal = tmp_path / "journal.jsonl"
     with JournalWriter(journal) as writer:
         for event in events_of(history):
             writer.write(event)
-    assert read_history(journal, form).history.ops == history.ops
+    assert read_history(journal, codec).history.ops == history.ops
     fast = scanned(journal)
     assert fast is not None
     assert fast.history.ops == history.ops

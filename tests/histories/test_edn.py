@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats import source
+from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.documents import Documents
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.forms.base import in_edn
 from hearsay.histories.formats.source import Place, TextFile
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
 from hearsay.histories.formats.syntax.edn_kernel import in_json
@@ -39,13 +39,13 @@ def same(left: Data, right: Data) -> bool:
 
 
 @given(st.lists(DATA))
-def test_what_is_written_as_edn_is_read_back(data: list[Data]) -> None:
+def test_value_written_as_edn_is_read_back(data: list[Data]) -> None:
     text = " ".join(map(in_edn, data))
     assert same(sorted_maps(values(text)), sorted_maps(data))
 
 
 @given(st.lists(DATA))
-def test_what_is_written_as_json_is_read_back(data: list[Data]) -> None:
+def test_value_written_as_json_is_read_back(data: list[Data]) -> None:
     for indent in (None, 2):
         text = "\n".join(json.dumps(item, indent=indent) for item in data)
         assert same(values(text), data)

@@ -17,8 +17,8 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.read import Reading, opening_of, read_history
 from hearsay.histories.journal import encode_event
+from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
 from hearsay.judging.judge import judge
-from hearsay.judging.question import NOTHING_ASKED, question_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
@@ -38,15 +38,15 @@ def exported(events: list[Event], folder: Path) -> tuple[Path, Path]:
 
 
 def judged(path: Path) -> tuple[Reading, Verdict]:
-    question = question_of(NOTHING_ASKED, opening_of(path))
-    reading = read_history(path, question.form)
-    return reading, combine(judge(each, reading.history, Budget()) for each in question.checkers)
+    spec = check_spec_of(NOTHING_ASKED, opening_of(path))
+    reading = read_history(path, spec.codec)
+    return reading, combine(judge(each, reading.history, Budget()) for each in spec.checkers)
 
 
 @pytest.mark.parametrize("name", sorted(WORKLOADS))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
-    (again, verdict), run = judged(edn), read_history(journal, WORKLOADS[name].form).history
+    (again, verdict), run = judged(edn), read_history(journal, WORKLOADS[name].codec).history
     assert opening_of(edn) == opening_of(journal)
     assert isinstance(verdict, Valid)
     assert not again.left_out
@@ -62,10 +62,10 @@ def spoiled(events: list[Event], how: str) -> list[Event]:
     calls = {event.op: event.call for event in events if isinstance(event, Invoked)}
     for at, event in list(enumerate(events))[len(events) // 2 :]:
         if isinstance(event, Completed) and isinstance(event.outcome, Ok):
-            told = event.outcome.values
-            if observes(calls[event.op], event.outcome) and told:
+            values = event.outcome.values
+            if observes(calls[event.op], event.outcome) and values:
                 wrong = {"nil": None, "empty": (), "number": 10**6}[how]
-                events[at] = structs.replace(event, outcome=Ok((wrong, *told[1:])))
+                events[at] = structs.replace(event, outcome=Ok((wrong, *values[1:])))
     return events
 
 

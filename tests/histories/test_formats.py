@@ -21,9 +21,9 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Invoked
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 from hearsay.histories.formats import documents, read, source
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.registers import Registers, Texts
-from hearsay.histories.formats.forms.transactions import ANY_STORE, LISTS, REGISTERS
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.registers import Registers, Texts
+from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
@@ -53,9 +53,9 @@ WROTE = (
 )
 
 
-def read_text(path: Path, text: str, form: Form | None = None, **renamed: str) -> Reading:
+def read_text(path: Path, text: str, codec: Codec | None = None, **renamed: str) -> Reading:
     path.write_text(text, encoding="utf-8")
-    return read_history(path, form or Registers(), rename=renamed)
+    return read_history(path, codec or Registers(), rename=renamed)
 
 
 def calls(reading: Reading) -> list[tuple[int, object, object]]:
@@ -122,7 +122,7 @@ def test_every_file_may_be_compressed(name: str, tmp_path: Path) -> None:
         read_history(packed, Registers())
 
 
-def test_what_unpacks_to_a_huge_file_is_refused(
+def test_archive_that_unpacks_to_a_huge_file_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(source, "_UNPACKED_FREE", 2**22)
@@ -416,7 +416,7 @@ def test_broken_files_are_refused_with_file_line_column_and_field(
     assert "\n" not in str(caught.value)
 
 
-def test_what_is_no_text_is_refused(tmp_path: Path) -> None:
+def test_file_that_is_no_text_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_bytes("; ä\n[é".encode() + b"\xff\xfe]")
     with pytest.raises(MalformedHistory, match=r"line 2, column 3: not UTF-8: .* byte 0xff"):
@@ -462,7 +462,7 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
         '{:process 0, :type :ok, :f :txn, :value [[:r 3 ["a" 2]] [:r "3" nil]]}\n'
     )
     # The form ANY_STORE accepts the same transactions, but always reads them the general way.
-    quick, general = (read_history(path, form).history for form in (LISTS, ANY_STORE))
+    quick, general = (read_history(path, codec).history for codec in (LISTS, ANY_STORE))
     assert [op.call for op in quick.ops] == [op.call for op in general.ops]
     assert quick.faults == general.faults
     assert len(quick.faults) == 1

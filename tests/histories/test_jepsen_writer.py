@@ -7,9 +7,9 @@ from pathlib import Path
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.counters import Locks
-from hearsay.histories.formats.forms.registers import Registers
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.counters import Locks
+from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
@@ -20,9 +20,9 @@ from hearsay.workloads.catalogue import workload
 from tests.ops import op_of
 
 
-def read_back(history: History, file: Path, form: Form) -> Reading:
+def read_back(history: History, file: Path, codec: Codec) -> Reading:
     file.write_text("".join(f"{line}\n" for line in jepsen_edn(history)), encoding="utf-8")
-    return read_history(file, form, format="jepsen-edn")
+    return read_history(file, codec, format="jepsen-edn")
 
 
 def history_of(*answers: Ok | Failed | Indeterminate) -> History:

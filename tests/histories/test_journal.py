@@ -52,7 +52,7 @@ def a_journal(folder: Path) -> Path:
     return path
 
 
-def test_what_is_written_is_read_back(tmp_path: Path) -> None:
+def test_written_journal_is_read_back(tmp_path: Path) -> None:
     journal = read_journal(a_journal(tmp_path))
     assert journal.events == (Opened(), *EVENTS)
     assert journal.torn is None
@@ -202,7 +202,7 @@ def test_a_closed_journal_takes_no_more(tmp_path: Path) -> None:
         writer.write(EVENTS[0])
 
 
-def test_what_json_cannot_say_is_refused_and_the_journal_goes_on(tmp_path: Path) -> None:
+def test_value_that_json_cannot_hold_is_refused_and_the_journal_goes_on(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     with JournalWriter(path) as writer:
         with pytest.raises(UnwritableHistory, match="surrogates"):

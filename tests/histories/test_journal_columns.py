@@ -172,7 +172,9 @@ def test_both_ways_make_the_same_history_of_a_journal(tmp_path: Path, seed: int)
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_what_one_way_refuses_the_other_never_takes(tmp_path: Path, seed: int) -> None:
+def test_journal_that_one_reader_refuses_is_never_taken_by_the_other(
+    tmp_path: Path, seed: int
+) -> None:
     rng = random.Random(seed)
     path = written(tmp_path / "journal.jsonl", random_events(rng, 30))
     whole = path.read_bytes()
@@ -249,11 +251,11 @@ def test_lines_that_span_blocks_are_read_whole(
 ) -> None:
     monkeypatch.setattr(journal_columns, "_BLOCK", block)
     path = written(tmp_path / "journal.jsonl", random_events(random.Random(7), 60))
-    told: list[int] = []
-    fast = scan_journal(path, told.append)
+    progress: list[int] = []
+    fast = scan_journal(path, progress.append)
     assert fast is not None
     assert fast.history.ops == history_of(read_journal(path)).ops
-    assert sum(told) == path.stat().st_size
+    assert sum(progress) == path.stat().st_size
 
 
 def test_spellings_of_one_value_are_not_told_apart(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import times_of
 
-Told = tuple[int, str, Data]
+Line = tuple[int, str, Data]
 
 
 def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
@@ -25,11 +25,11 @@ def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
     ]
 
 
-def faults(*told: Told, are_timed: bool = True) -> list[tuple[str, int, int]]:
-    """Return (kind, start, end) for each fault in the nemesis's history entries ``told``."""
+def faults(*lines: Line, are_timed: bool = True) -> list[tuple[str, int, int]]:
+    """Return (kind, start, end) for each fault in the nemesis's history entries ``lines``."""
     nemesis = [
         HistoryEntry(number=time, process=-1, type="info", f=f, value=value, time=time)
-        for time, f, value in told
+        for time, f, value in lines
     ]
     entries = clients(are_timed=are_timed)
     found = faults_of(nemesis, entries, times_of(entries))
@@ -47,32 +47,32 @@ def faults(*told: Told, are_timed: bool = True) -> list[tuple[str, int, int]]:
     ],
 )
 def test_a_fault_holds_until_it_is_undone(start: str, stop: str, kind: str) -> None:
-    told = ((11, start, None), (13, start, "n1"), (41, stop, None), (45, stop, "well again"))
-    assert faults(*told) == [(kind, 11, 45)]
-    assert faults(*told, (61, start, None), (71, stop, None)) == [(kind, 11, 45), (kind, 61, 71)]
+    lines = ((11, start, None), (13, start, "n1"), (41, stop, None), (45, stop, "well again"))
+    assert faults(*lines) == [(kind, 11, 45)]
+    assert faults(*lines, (61, start, None), (71, stop, None)) == [(kind, 11, 45), (kind, 61, 71)]
 
 
 def test_faults_may_overlap() -> None:
-    told = ((11, "kill", None), (21, "start-partition", None), (31, "start", None))
-    assert faults(*told, (51, "stop-partition", None)) == [("kill", 11, 31), ("partition", 21, 51)]
+    lines = ((11, "kill", None), (21, "start-partition", None), (31, "start", None))
+    assert faults(*lines, (51, "stop-partition", None)) == [("kill", 11, 31), ("partition", 21, 51)]
 
 
-def test_what_nothing_undoes_holds_to_the_end_unless_it_was_done_at_once() -> None:
+def test_fault_that_nothing_undoes_holds_to_the_end_unless_it_was_done_at_once() -> None:
     assert faults((11, "kill", None), (13, "kill", "n1")) == [("kill", 11, 90)]
     assert faults((11, "truncate", None), (13, "truncate", "n1")) == [("truncate", 11, 13)]
 
 
 def test_without_times_the_order_of_the_file_tells() -> None:
-    told = ((11, "start", None), (41, "stop", None))
-    assert faults(*told, are_timed=False) == [("nemesis", 2, 5)]
+    lines = ((11, "start", None), (41, "stop", None))
+    assert faults(*lines, are_timed=False) == [("nemesis", 2, 5)]
 
 
 def test_nodes_and_words_are_those_of_the_nemesis() -> None:
-    told = HistoryEntry(
+    entry = HistoryEntry(
         number=5, process=-1, type="info", f="kill", value={"n1": "killed", "n2": "killed"}
     )
     undone = HistoryEntry(number=15, process=-1, type="info", f="start", value="all started")
     entries = clients()
-    (fault,) = faults_of([told, undone], entries, times_of(entries))
+    (fault,) = faults_of([entry, undone], entries, times_of(entries))
     assert fault.nodes == ("n1", "n2")
     assert (fault.detail, fault.evidence) == ("n1=killed n2=killed", "all started")

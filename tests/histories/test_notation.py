@@ -16,7 +16,7 @@ from hearsay.histories.notation import (
     parse_history,
     print_history,
 )
-from hearsay.histories.op import changed
+from hearsay.histories.op import replace_fields
 
 EVERYTHING = """\
 process 0: write k7 1: ok  [1000000 ns, 4000000 ns]
@@ -51,7 +51,7 @@ process 28: txn { read a }: unknown (timed out)  [1400000000 ns, ?]
 """  # noqa: E501  one operation a line
 
 
-def test_what_is_printed_is_read_back_unchanged() -> None:
+def test_printed_history_is_read_back_unchanged() -> None:
     history = parse_history(EVERYTHING)
     assert print_history(history) == EVERYTHING
     assert parse_history(print_history(history)) == history
@@ -111,13 +111,13 @@ def test_lines_are_numbered_by_invocation_and_comments_skipped() -> None:
         ("0: write x 2 [2, 6]\n\n0: write x 1 [1, 5]", "line 1: field 'process': op 1: process 0"),
     ],
 )
-def test_what_is_no_history_is_refused_with_its_line(text: str, message: str) -> None:
+def test_text_that_is_no_history_is_refused_with_its_line(text: str, message: str) -> None:
     with pytest.raises(MalformedHistory) as caught:
         parse_history(text)
     assert message in str(caught.value)
 
 
-def test_what_counts_events_says_so_and_is_read_back() -> None:
+def test_history_that_counts_events_says_so_and_is_read_back() -> None:
     (op,) = parse_history("3: read x -> 1 [17, 19]").ops
     assert describe_op(op) == "process 3: read x -> 1  [events 17, 19]"
     assert parse_history(describe_op(op)).ops[0].completed == 19
@@ -137,7 +137,7 @@ def test_times_that_no_system_could_reach_only_count_events(
     index: int, invoked: int, completed: int, *, is_counted: bool
 ) -> None:
     op = parse_history(f"0: write k 1 [{invoked}, {completed}]").ops[0]
-    assert (clock_for([changed(op, index=index)]) is event_number) == is_counted
+    assert (clock_for([replace_fields(op, index=index)]) is event_number) == is_counted
 
 
 def test_the_node_that_answered_is_read_back() -> None:

@@ -12,27 +12,27 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import combine
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.banks import Banks
-from hearsay.histories.formats.forms.base import in_edn
-from hearsay.histories.formats.forms.containers import Lists, Queues, Sets
-from hearsay.histories.formats.forms.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.forms.echoes import Echoes
-from hearsay.histories.formats.forms.logs import Logs
-from hearsay.histories.formats.forms.orders import Presence, Subkeys
-from hearsay.histories.formats.forms.registers import Registers, Texts
-from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS
-from hearsay.histories.formats.forms.versions import Versions
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.banks import Banks
+from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
+from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
+from hearsay.histories.formats.codecs.echoes import Echoes
+from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.orders import Presence, Subkeys
+from hearsay.histories.formats.codecs.registers import Registers, Texts
+from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
+from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.histories.formats.read import read_history
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions, question_of
 from hearsay.runs.verdict_file import word
 
 Call = tuple[str, Any, Any]
 """A function, the value of its invocation, and that of its completion."""
 
 TRANSFER = {"from": 0, "to": 1, "amount": 2}
-JEPSENS: list[tuple[Form, list[Call]]] = [
+JEPSENS: list[tuple[Codec, list[Call]]] = [
     (Registers(), [("write", 1, 1), ("cas", [1, 2], [1, 2]), ("read", None, 2)]),
     (Registers(), [("swap", 1, 2), ("delete", None, None), ("read", None, None)]),
     (Registers(), [("write", ["k", 1], ["k", 1]), ("read", ["k", None], ["k", 1])]),
@@ -53,7 +53,7 @@ JEPSENS: list[tuple[Form, list[Call]]] = [
     (Logs(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
     (Logs(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
 ]
-PORCUPINES: list[tuple[Form, list[Call]]] = [
+PORCUPINES: list[tuple[Codec, list[Call]]] = [
     (Registers(), [("put", {"Value": 1}, {}), ("get", {}, {"Value": 1, "Found": True})]),
     (Registers(), [("cas", {"Old": 1, "New": 2}, {"Ok": True}), ("delete", {}, {})]),
     (Texts(), [("append", {"Value": "a"}, {"Value": ""}), ("get", {"Value": ""}, {"Value": "a"})]),
@@ -66,15 +66,15 @@ PORCUPINES: list[tuple[Form, list[Call]]] = [
 def jepsens(calls: Sequence[Call]) -> list[dict[str, Any]]:
     return [
         {"process": 0, "type": kind, "f": f, "value": value, "index": 0, "node": "n1"}
-        for f, given, told in calls
-        for kind, value in (("invoke", given), ("ok", told))
+        for f, given, output in calls
+        for kind, value in (("invoke", given), ("ok", output))
     ]
 
 
 def porcupines(calls: Sequence[tuple[Any, Any, Any]]) -> list[dict[str, Any]]:
     return [
-        {"Call": 2 * at, "Return": 2 * at + 1, "Input": {"Op": f, **given}, "Output": told}
-        for at, (f, given, told) in enumerate(calls)
+        {"Call": 2 * at, "Return": 2 * at + 1, "Input": {"Op": f, **given}, "Output": output}
+        for at, (f, given, output) in enumerate(calls)
     ]
 
 
@@ -109,27 +109,27 @@ WRITERS: dict[str, Callable[[Any], str]] = {
 JEPSENS_FILES = ("history.json", "history.edn", "history.txt", "jepsen.log", "porcupine.log")
 
 
-def understood(path: Path, form: Form, records: Sequence[Any]) -> object:
+def understood(path: Path, codec: Codec, records: Sequence[Any]) -> object:
     """Return all that the checkers and the user get from a file."""
     path.write_text("".join(f"{WRITERS[path.name](record)}\n" for record in records))
     try:
-        reading = read_history(path, form)
+        reading = read_history(path, codec)
     except MalformedHistory as error:
         return error
     return [(op.call, op.outcome) for op in reading.history.ops], reading.left_out
 
 
 @pytest.mark.parametrize(
-    ("name", "form", "records"),
+    ("name", "codec", "records"),
     [
-        *((name, form, jepsens(calls)) for form, calls in JEPSENS for name in JEPSENS_FILES),
-        *(("history.json", form, porcupines(calls)) for form, calls in PORCUPINES),
+        *((name, codec, jepsens(calls)) for codec, calls in JEPSENS for name in JEPSENS_FILES),
+        *(("history.json", codec, porcupines(calls)) for codec, calls in PORCUPINES),
     ],
 )
 def test_no_surprise_goes_unnoticed(
-    name: str, form: Form, records: list[dict[str, Any]], tmp_path: Path
+    name: str, codec: Codec, records: list[dict[str, Any]], tmp_path: Path
 ) -> None:
-    usual = understood(tmp_path / name, form, records)
+    usual = understood(tmp_path / name, codec, records)
     assert isinstance(usual, tuple)
     assert usual[1] == (), "an ordinary file makes no noise"
     unnoticed = []
@@ -138,7 +138,7 @@ def test_no_surprise_goes_unnoticed(
         changes = [{field: other} for field in fields for other in surprises(record[field])]
         for change in [{"surprise": 7}, *changes]:
             changed = [*records[:at], {**record, **change}, *records[at + 1 :]]
-            if understood(tmp_path / name, form, changed) == usual:
+            if understood(tmp_path / name, codec, changed) == usual:
                 unnoticed.append(changed[at])
     assert not unnoticed, "\n".join(map(str, unnoticed))
 
@@ -168,8 +168,8 @@ def page(*texts: str) -> list[dict[str, Any]]:
     return [{"Partitions": [{"History": history}]}]
 
 
-def etcd(asked: dict[str, Any], told: dict[str, Any]) -> dict[str, Any]:
-    return {"ClientId": 0, "Input": asked, "Call": 1, "Output": told, "Return": 2}
+def etcd(asked: dict[str, Any], output: dict[str, Any]) -> dict[str, Any]:
+    return {"ClientId": 0, "Input": asked, "Call": 1, "Output": output, "Return": 2}
 
 
 READ = {"f": "read", "key": "x"}
@@ -188,7 +188,7 @@ DBCOP = [
 
 
 @pytest.mark.parametrize(
-    ("name", "form", "records"),
+    ("name", "codec", "records"),
     [
         ("history.json", Registers(), journal(READ, 1)),
         ("history.json", Registers(), journal({"f": "write", "key": "x", "value": 1})),
@@ -200,16 +200,16 @@ DBCOP = [
     ],
 )  # fmt: skip
 def test_no_surprise_anywhere_in_a_record_goes_unnoticed(
-    name: str, form: Form, records: list[Any], tmp_path: Path
+    name: str, codec: Codec, records: list[Any], tmp_path: Path
 ) -> None:
-    usual = understood(tmp_path / name, form, records)
+    usual = understood(tmp_path / name, codec, records)
     assert isinstance(usual, tuple)
     assert usual[1] == (), "an ordinary file makes no noise"
     unnoticed = [
         other
         for at, record in enumerate(records)
         for other in (surprises(record) if name != "isolation.txt" else steps_like(record))
-        if understood(tmp_path / name, form, [*records[:at], other, *records[at + 1 :]]) == usual
+        if understood(tmp_path / name, codec, [*records[:at], other, *records[at + 1 :]]) == usual
     ]
     assert not unnoticed, "\n".join(map(str, unnoticed))
 
@@ -219,7 +219,7 @@ def steps_like(step: list[Any]) -> Iterator[list[Any]]:
 
 
 @pytest.mark.parametrize(
-    ("form", "text"),
+    ("codec", "text"),
     [
         (Registers(), "get('x'$) -> 'a'$"),
         (Registers(), "put('x', 'a'$) -> $OK"),
@@ -229,15 +229,17 @@ def steps_like(step: list[Any]) -> Iterator[list[Any]]:
         (Queues(), "dequeue() -> $'a'"),
     ],
 )
-def test_no_surprise_in_a_description_goes_unnoticed(form: Form, text: str, tmp_path: Path) -> None:
+def test_no_surprise_in_a_description_goes_unnoticed(
+    codec: Codec, text: str, tmp_path: Path
+) -> None:
     # A further item appears at each "$" in turn.
     path = tmp_path / "page.html"
-    usual = understood(path, form, page(text.replace("$", "")))
+    usual = understood(path, codec, page(text.replace("$", "")))
     assert isinstance(usual, tuple)
     for at in (at for at, letter in enumerate(text) if letter == "$"):
         item = ", 'surprise'" if text[at - 1] == "'" else "'surprise', "
         changed = (text[:at] + item + text[at:]).replace("$", "")
-        assert understood(path, form, page(changed)) != usual, changed
+        assert understood(path, codec, page(changed)) != usual, changed
 
 
 def verdict_of(path: Path, asked: str, **rename: str) -> str:
@@ -249,12 +251,12 @@ def verdict_of(path: Path, asked: str, **rename: str) -> str:
         options = CheckOptions(workload=rest[0], initial=initial, options=tuple(rest[2:]))
     elif rest:
         options = CheckOptions(model=name, condition=rest[0])
-    question = question_of(options)
+    spec = check_spec_of(options)
     try:
-        history = question.begun(read_history(path, question.form, rename=rename).history)
+        history = spec.add_initial_state(read_history(path, spec.codec, rename=rename).history)
     except MalformedHistory:
         return "refused"
-    return word(combine(judge(each, history, Budget()) for each in question.checkers))
+    return word(combine(judge(each, history, Budget()) for each in spec.checkers))
 
 
 OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
@@ -344,9 +346,9 @@ def test_a_value_decides(asked: str, calls: str, valid: str, invalid: str, tmp_p
 def in_jepsens_words(calls: str) -> str:
     lines = []
     for call in calls.split("; "):
-        asked, _, told = call.removesuffix(" ?").partition(" -> ")
+        asked, _, output = call.removesuffix(" ?").partition(" -> ")
         f, given = asked.split(" ", 1)
-        for kind, value in (("invoke", given), ("ok", told) if told else ("info", given)):
+        for kind, value in (("invoke", given), ("ok", output) if output else ("info", given)):
             lines.append(f"{{:process 0, :type :{kind}, :f :{f}, :value {value}}}")
     return "\n".join(lines)
 

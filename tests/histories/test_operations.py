@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Append, Dequeue, Enqueue, Read, Txn, Write
+from hearsay.histories.formats.codec import Unreadable
+from hearsay.histories.formats.codecs.containers import Queues
+from hearsay.histories.formats.codecs.registers import Registers
+from hearsay.histories.formats.codecs.transactions import LISTS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Unreadable
-from hearsay.histories.formats.forms.containers import Queues
-from hearsay.histories.formats.forms.registers import Registers
-from hearsay.histories.formats.forms.transactions import LISTS
 from hearsay.histories.formats.operations import NO_CALL, NO_ORDER, assemble
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
@@ -21,12 +21,12 @@ from hearsay.histories.op import FOREVER
 Said = tuple[int, str, str, Data]
 
 
-def entries(*told: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
+def entries(*lines: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
     """Make a history entry from each (process, type, function, value) tuple."""
     given = dict(enumerate(times))
     return [
         HistoryEntry(number=at, process=process, type=kind, f=f, value=value, time=given.get(at))
-        for at, (process, kind, f, value) in enumerate(told)
+        for at, (process, kind, f, value) in enumerate(lines)
     ]
 
 
@@ -82,7 +82,7 @@ def test_entries_that_end_no_call_are_counted() -> None:
 
 
 @pytest.mark.parametrize(
-    ("told", "problem", "field"),
+    ("lines", "problem", "field"),
     [
         (
             ((0, "invoke", "read", None), (0, "invoke", "read", None)),
@@ -97,23 +97,23 @@ def test_entries_that_end_no_call_are_counted() -> None:
     ],
 )
 def test_entries_that_do_not_fit_each_other_are_refused(
-    told: tuple[tuple[int, str, str, Data], ...], problem: str, field: str
+    lines: tuple[tuple[int, str, str, Data], ...], problem: str, field: str
 ) -> None:
     with pytest.raises(Unreadable, match=problem) as caught:
-        assemble(entries(*told), Registers())
+        assemble(entries(*lines), Registers())
     assert (caught.value.entry.number, caught.value.field) == (1, field)
 
 
 def test_lone_completions_are_calls_without_an_order_between_clients() -> None:
     steps: list[Data] = [["append", "a", 1], ["r", "b", [7]]]
-    told = (0, "ok", "", steps), (1, "ok", "", steps), (0, "ok", "", steps)
-    made = assemble(entries(*told), LISTS)
+    lines = (0, "ok", "", steps), (1, "ok", "", steps), (0, "ok", "", steps)
+    made = assemble(entries(*lines), LISTS)
     assert [(op.process, op.invoked, op.completed) for op in made.history.ops] == [
         *((0, 0, 0), (1, 0, 0), (0, 0, 0))
     ]
     assert made.history.ops[0].call == Txn("", (Append("a", 1), Read("b")))
     assert (made.notes, made.timed) == ((NO_ORDER,), False)
-    timed = assemble(entries(*told, times=(10, 20, 30)), LISTS)
+    timed = assemble(entries(*lines, times=(10, 20, 30)), LISTS)
     # Each call began at some unknown time after the previous one of its process had ended.
     assert [(op.process, op.invoked, op.completed) for op in timed.history.ops] == [
         *((0, 0, 10), (1, 0, 20), (0, 10, 30))
@@ -128,13 +128,13 @@ def test_lone_completions_are_calls_without_an_order_between_clients() -> None:
 )
 def test_whatever_is_read_keeps_the_laws_of_a_history(steps: list[tuple[int, str, int]]) -> None:
     clocks, calling = dict.fromkeys(range(4), 0), dict.fromkeys(range(4), False)
-    told: list[tuple[int, str, str, Data]] = []
+    lines: list[tuple[int, str, str, Data]] = []
     times: list[int] = []
     for process, ending, later in steps:
         clocks[process] += later
         times.append(clocks[process])
-        told.append((process, ending if calling[process] else "invoke", "read", 5))
+        lines.append((process, ending if calling[process] else "invoke", "read", 5))
         calling[process] = not calling[process]
     for known in ((), times):
-        made = assemble(entries(*told, times=known), Registers())
+        made = assemble(entries(*lines, times=known), Registers())
         assert History.of(made.history.ops) == made.history

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.quantities import counted, counted_phrase, describe_duration, how_often
+from hearsay.histories.quantities import counted_phrase, describe_duration, format_count, how_often
 
 
 @pytest.mark.parametrize(
@@ -24,10 +24,10 @@ def test_durations_have_three_digits_and_the_unit_that_suits(nanos: int, text: s
 
 
 def test_counts_agree_with_their_nouns() -> None:
-    assert counted(1, "anomaly") == "1 anomaly"
-    assert counted(3000, "operation") == "3,000 operations"
-    assert counted(0, "anomaly") == "0 anomalies"
-    assert counted(2, "key") == "2 keys"
+    assert format_count(1, "anomaly") == "1 anomaly"
+    assert format_count(3000, "operation") == "3,000 operations"
+    assert format_count(0, "anomaly") == "0 anomalies"
+    assert format_count(2, "key") == "2 keys"
 
 
 def test_how_often_something_happened_is_a_word_if_there_is_one() -> None:

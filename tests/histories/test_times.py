@@ -10,18 +10,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Ok, Read
+from hearsay.histories.formats.codec import Unreadable
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.formats.times import SLACK_NS, times_of, unit_note
 from hearsay.histories.history import History
 from hearsay.histories.op import SECOND, Nanos, Op, ProcessId
 
 
-def entries(*told: tuple[int, str, Data]) -> list[HistoryEntry]:
+def entries(*lines: tuple[int, str, Data]) -> list[HistoryEntry]:
     """Make a history entry from each (process, type, time) tuple."""
     return [
         HistoryEntry(number=at, process=process, type=kind, f="read", time=time)
-        for at, (process, kind, time) in enumerate(told)
+        for at, (process, kind, time) in enumerate(lines)
     ]
 
 
@@ -31,9 +31,9 @@ def test_times_that_agree_with_the_order_stay_as_they_are() -> None:
 
 
 def test_the_order_of_lines_decides_between_equal_times_if_it_means_anything() -> None:
-    told = entries((0, "invoke", 5), (0, "ok", 5), (1, "invoke", 5), (1, "ok", 9))
-    assert list(times_of(told).of) == [5, 5, 6, 9]
-    assert list(times_of(told, in_order=False).of) == [5, 5, 5, 9]
+    lines = entries((0, "invoke", 5), (0, "ok", 5), (1, "invoke", 5), (1, "ok", 9))
+    assert list(times_of(lines).of) == [5, 5, 6, 9]
+    assert list(times_of(lines, in_order=False).of) == [5, 5, 5, 9]
 
 
 @pytest.mark.parametrize(
@@ -76,15 +76,15 @@ def test_float_seconds_in_memory_become_nanoseconds(count: int) -> None:
 
 
 def test_disorder_longer_than_the_calls_is_not_jitter_however_short() -> None:
-    told = (0, "invoke", 600), (0, "ok", 610), (1, "invoke", 0), (1, "ok", 10)
-    times = times_of(entries(*told))
+    lines = (0, "invoke", 600), (0, "ok", 610), (1, "invoke", 0), (1, "ok", 10)
+    times = times_of(entries(*lines))
     assert list(times.of) == [600, 610, 0, 10]
     assert "ordered by their times" in times.notes[0]
 
 
 def test_an_unknown_outcome_needs_no_time() -> None:
-    told = (0, "invoke", 600), (0, "info", None), (1, "invoke", 0), (1, "ok", 10)
-    assert list(times_of(entries(*told)).of) == [600, 600, 0, 10]
+    lines = (0, "invoke", 600), (0, "info", None), (1, "invoke", 0), (1, "ok", 10)
+    assert list(times_of(entries(*lines)).of) == [600, 600, 0, 10]
 
 
 def test_times_off_a_wall_clock_begin_with_the_first_entry() -> None:
@@ -94,7 +94,7 @@ def test_times_off_a_wall_clock_begin_with_the_first_entry() -> None:
 
 
 @pytest.mark.parametrize(
-    ("told", "note"),
+    ("given_times", "note"),
     [
         ((None, None), "The file gives no times"),
         ((5, None), "Only 1 of 2 entries have a time"),
@@ -102,9 +102,9 @@ def test_times_off_a_wall_clock_begin_with_the_first_entry() -> None:
     ],
 )
 def test_entries_are_numbered_where_times_tell_nothing(
-    told: tuple[int | None, int | None], note: str
+    given_times: tuple[int | None, int | None], note: str
 ) -> None:
-    times = times_of(entries((0, "invoke", told[0]), (0, "ok", told[1])))
+    times = times_of(entries((0, "invoke", given_times[0]), (0, "ok", given_times[1])))
     assert (list(times.of), times.measured) == ([0, 1], False)
     assert times.notes[0].startswith(note)
 
@@ -122,15 +122,15 @@ def test_a_call_precedes_another_only_if_order_and_times_say_so() -> None:
 
 def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> None:
     second = 10**9
-    told = (0, "invoke", 0), (0, "ok", 9 * second), (1, "invoke", second), (1, "ok", 2 * second)
-    times = times_of(entries(*told))
-    assert list(times.of) == [time for *_, time in told]
+    lines = (0, "invoke", 0), (0, "ok", 9 * second), (1, "invoke", second), (1, "ok", 2 * second)
+    times = times_of(entries(*lines))
+    assert list(times.of) == [time for *_, time in lines]
     assert times.measured
     assert "2 times out of order, by up to 8.00 s" in times.notes[0]
 
 
 @pytest.mark.parametrize(
-    ("told", "problem"),
+    ("lines", "problem"),
     [
         (
             ((0, "invoke", 2 * SLACK_NS), (0, "ok", 5)),
@@ -150,11 +150,11 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
     ],
 )
 def test_impossible_times_are_refused(
-    told: tuple[tuple[int, str, Data], ...], problem: str
+    lines: tuple[tuple[int, str, Data], ...], problem: str
 ) -> None:
     with pytest.raises(Unreadable, match=problem) as caught:
-        times_of(entries(*told))
-    assert caught.value.entry.number == len(told) - 1
+        times_of(entries(*lines))
+    assert caught.value.entry.number == len(lines) - 1
     assert caught.value.field == "time"
 
 
@@ -170,19 +170,22 @@ def test_mended_times_assert_no_order_that_the_given_ones_deny(
 ) -> None:
     # Each process alternates between invocation and completion, and its clock never goes back.
     clocks, calling = dict.fromkeys(range(4), 0), dict.fromkeys(range(4), False)
-    told: list[tuple[int, str, int]] = []
+    lines: list[tuple[int, str, int]] = []
     for process, later in steps:
         clocks[process] += later
-        told.append((process, "ok" if calling[process] else "invoke", clocks[process]))
+        lines.append((process, "ok" if calling[process] else "invoke", clocks[process]))
         calling[process] = not calling[process]
-    listed = entries(*told)
+    listed = entries(*lines)
     times = times_of(listed)
     if not times.measured:
         return
     for ended in (entry for entry in listed if entry.type == "ok"):
         for began in (entry for entry in listed if entry.type == "invoke"):
             if times.of[ended.number] < times.of[began.number]:
-                assert (told[ended.number][2], ended.number) < (told[began.number][2], began.number)
+                assert (lines[ended.number][2], ended.number) < (
+                    lines[began.number][2],
+                    began.number,
+                )
     for process in range(4):
         own = [times.of[entry.number] for entry in listed if entry.process == process]
         assert all(before <= after for before, after in pairwise(own))

@@ -90,7 +90,7 @@ def test_keys_of_different_stores_are_different_keys() -> None:
     assert to_txn_columns(history.ops, lists=False).keys == ("a/x", "x")
 
 
-def test_what_is_no_transaction_is_refused() -> None:
+def test_call_that_is_no_transaction_is_refused() -> None:
     with pytest.raises(MalformedHistory, match="op 0 is a Dequeue, not a transaction"):
         to_txn_columns(parse_history("0: dequeue q -> 1 [0, 1]").ops, lists=True)
     with pytest.raises(MalformedHistory, match="op 0 read 1, which is not a list"):

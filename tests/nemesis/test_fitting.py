@@ -21,7 +21,7 @@ from hearsay.nemesis.fault import (
 )
 from hearsay.nemesis.fitting import check_fits, misfit
 from hearsay.nemesis.inject import inject
-from hearsay.nemesis.schedule import Timed, arranged
+from hearsay.nemesis.schedule import Timed, arrange
 from hearsay.nemesis.strategies import faults
 from hearsay.nemesis.target import All, Leader, Named
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -54,7 +54,7 @@ def test_a_misfit_is_told_with_its_field(
 
 def test_the_step_that_does_not_fit_is_named() -> None:
     steps = [Timed(at_ns=Nanos(at), duration_ns=Nanos(1), fault=Pause(N9)) for at in (3, 4)]
-    paused = arranged(steps, 9)
+    paused = arrange(steps, 9)
     with pytest.raises(MalformedSchedule, match="step 0: target: 'n9' is not one of"):
         check_fits(paused, node_names(9))
     check_fits(paused, node_names(10))
@@ -71,7 +71,7 @@ def test_whatever_is_drawn_for_a_cluster_fits_it_unless_it_needs_more_nodes(
     assert found is None or found[0] == "kind"
 
 
-async def test_what_fits_can_be_aimed() -> None:
+async def test_fault_that_fits_can_be_aimed() -> None:
     for count in range(1, 7):
         for fault in (Isolate(All()), Bridge(), MajoritiesRing(), Kill(All())):
             if misfit(fault, node_names(count)) is None:

@@ -7,7 +7,6 @@ import pytest
 from hearsay.nemesis import partition
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode, UnsupportedFault
 from hearsay.nemesis.fault import (
-    BadWeather,
     Bridge,
     Fault,
     FlappingPrimary,
@@ -17,6 +16,7 @@ from hearsay.nemesis.fault import (
     Isolate,
     Kill,
     LeaderSide,
+    LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
@@ -34,11 +34,11 @@ from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Nam
 from hearsay.system_under_test.conditions import (
     Condition,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
-    Weather,
     name_of,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
@@ -57,9 +57,9 @@ REVERSIBLE: tuple[Fault, ...] = (
     NonTransitive(),
     FlappingPrimary(Nanos(5)),
     Isolate(Leader(), how=Slow(Nanos(5))),
-    BadWeather(All(), loss=0.5),
+    LossyLinks(All(), loss=0.5),
     Impair(Leader(), HalfOpen()),
-    Impair(All(), Meddled(Meddling.DROP_REPLY)),
+    Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY)),
     Shun(Minority()),
     Sieve(0.5),
     RemoveNode(Minority()),
@@ -180,7 +180,7 @@ async def test_one_way_never_draws_the_same_node_twice() -> None:
         assert len(system.cuts) == 1
 
 
-async def test_who_is_shunned_and_the_leader_do_not_hear_each_other() -> None:
+async def test_shunned_node_and_the_leader_do_not_hear_each_other() -> None:
     system = FakeSystem(count=5, leader=NodeId("n2"))
     injected = await inject(Shun(Minority()), system, rng())
     assert len(injected.nodes) == 2
@@ -279,7 +279,7 @@ async def test_overlapping_faults_on_links_are_undone_one_by_one() -> None:
 
 async def test_a_shape_says_what_is_so_on_its_links() -> None:
     system = FakeSystem(leader="n1")
-    how = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
+    how = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
     injected = await inject(Isolate(Leader(), how=how), system, rng())
     cut_off = partition.isolate(system.nodes, [NodeId("n1")])
     assert injected.kind == "drop-request"
@@ -296,14 +296,14 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
     ("condition", "of_clients"),
     [
         (Refusing(), True),
-        (Meddled(Meddling.DROP_REPLY), True),
-        (Meddled(Meddling.DUPLICATE), False),
-        (Weather(loss=0.1), True),
-        (Weather(duplication=0.1), False),
+        (RpcFault(RpcFaultKind.DROP_REPLY), True),
+        (RpcFault(RpcFaultKind.DUPLICATE), False),
+        (Lossy(loss=0.1), True),
+        (Lossy(duplication=0.1), False),
     ],
     ids=str,
 )
-async def test_what_is_imposed_meets_clients_unless_it_repeats_requests(
+async def test_imposed_condition_meets_clients_unless_it_repeats_requests(
     condition: Condition, of_clients: bool
 ) -> None:
     system = FakeSystem(leader="n1")
@@ -315,11 +315,11 @@ async def test_what_is_imposed_meets_clients_unless_it_repeats_requests(
 async def test_a_condition_that_the_system_cannot_suffer_is_refused_with_its_reason() -> None:
     class Encrypted(FakeSystem):
         def cannot_suffer(self, condition: Condition) -> str | None:
-            return "all is encrypted" if isinstance(condition, Meddled) else None
+            return "all is encrypted" if isinstance(condition, RpcFault) else None
 
     for fault in (
-        Impair(All(), Meddled(Meddling.FAIL)),
-        Isolate(Leader(), how=Meddled(Meddling.DROP_REPLY)),
+        Impair(All(), RpcFault(RpcFaultKind.FAIL)),
+        Isolate(Leader(), how=RpcFault(RpcFaultKind.DROP_REPLY)),
     ):
         with pytest.raises(UnsupportedFault, match="all is encrypted"):
             check_supported([fault], Encrypted())

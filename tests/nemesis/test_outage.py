@@ -55,7 +55,7 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
     )
 
 
-async def test_what_is_undone_is_what_was_done_and_nothing_else() -> None:
+async def test_undoing_reverts_what_was_done_and_nothing_else() -> None:
     system = FakeSystem(count=5)
     (kill, pause), _ = await overlapped(system, Kill(Named((N0,))), Pause(Named((N3,))))
     await undo(kill, system)

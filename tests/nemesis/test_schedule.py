@@ -23,7 +23,7 @@ from hearsay.nemesis.fault import (
     kind_of,
 )
 from hearsay.nemesis.mutation import mutate
-from hearsay.nemesis.schedule import Schedule, Timed, arranged, decode, encode
+from hearsay.nemesis.schedule import Schedule, Timed, arrange, decode, encode
 from hearsay.nemesis.strategies import schedules
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -115,8 +115,8 @@ def test_faults_may_overlap() -> None:
     steps = (timed(0, 9, Kill(Leader())), timed(3, 2, Bridge()), timed(3, 6, Pause(AnyNode())))
     schedule = Schedule(steps=(*steps, timed(9, 0, HealAll())))
     assert decode(encode(schedule)) == schedule
-    assert arranged(reversed(steps), 9).steps[0] == steps[0]
-    cut_short = arranged(steps, 4).steps
+    assert arrange(reversed(steps), 9).steps[0] == steps[0]
+    cut_short = arrange(steps, 4).steps
     assert [step.at_ns + step.duration_ns for step in cut_short] == [4, 4, 4, 4]
 
 

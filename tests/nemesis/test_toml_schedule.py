@@ -124,7 +124,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
         ),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line_and_field(old: str, new: str, problem: str) -> None:
+def test_mistake_is_reported_with_its_line_and_field(old: str, new: str, problem: str) -> None:
     assert old in GOOD
     with pytest.raises(MalformedSchedule) as raised:
         read(GOOD.replace(old, new, 1), NODES)

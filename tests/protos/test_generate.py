@@ -23,7 +23,7 @@ def test_an_edited_generated_module_is_named(
     monkeypatch.setattr(generate, "GENERATED", tmp_path)
 
     assert generate.main(["--check"]) == 1
-    told = capsys.readouterr().err
-    assert "gossip_raft_pb2.pyi" in told
-    assert "forgotten_pb2.py" in told
-    assert "gossip_raft_pb2_grpc.py " not in told
+    stderr = capsys.readouterr().err
+    assert "gossip_raft_pb2.pyi" in stderr
+    assert "forgotten_pb2.py" in stderr
+    assert "gossip_raft_pb2_grpc.py " not in stderr

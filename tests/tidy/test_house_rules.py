@@ -175,7 +175,8 @@ def test_different_classes_have_different_names() -> None:
         if not file.startswith(MAY_REPEAT_NAMES):
             for node in parsed(path).body:
                 if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
-                    # Our cluster knows nothing of the harness, so it has its own Append and Node.
+                    # The built-in cluster knows nothing of the harness, so it has its own Append
+                    # and Node.
                     defined.setdefault(("/gossip_raft/" in file, node.name), []).append(file)
     assert {name: files for (_, name), files in defined.items() if len(files) > 1} == {}
 

@@ -177,7 +177,7 @@ def test_values_that_look_alike_are_not_stored(value: float) -> None:
         request_of(Write("x", value), Consistency.LINEARIZABLE)
 
 
-def test_what_the_store_cannot_do_is_said() -> None:
+def test_call_that_the_store_cannot_do_is_refused_with_the_reason() -> None:
     with pytest.raises(UnsupportedCall, match="remove s 1"):
         request_of(Remove("s", 1), Consistency.LINEARIZABLE)
 

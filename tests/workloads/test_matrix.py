@@ -18,8 +18,8 @@ from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.judging.check_spec import CheckOptions
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.kinds import KINDS
 from hearsay.runs.options import RunOptions
@@ -52,7 +52,7 @@ class Control:
 
 
 REPEATING: Final[dict[str, Setting]] = {"retries": "exactly-once"}
-WEATHER: Final = ("weather", "slow")
+LOSSY: Final = ("lossy", "slow")
 CONTROLS: Final = {
     "register": Control(bug="stale-read", seen="nonlinearizable"),
     "cas-register": Control(bug="stale-read", seen="nonlinearizable"),
@@ -60,8 +60,8 @@ CONTROLS: Final = {
     "multi-register": Control(bug="applies-by-clock", seen="nonlinearizable"),
     "set": Control(bug="stale-read", seen="nonlinearizable"),
     "set-full": Control(bug="says-executed", seen="lost-element"),
-    "list": Control(bug="no-dedup", seen="nonlinearizable", faults=WEATHER, options=REPEATING),
-    "counter": Control(bug="no-dedup", seen="nonlinearizable", faults=WEATHER, options=REPEATING),
+    "list": Control(bug="no-dedup", seen="nonlinearizable", faults=LOSSY, options=REPEATING),
+    "counter": Control(bug="no-dedup", seen="nonlinearizable", faults=LOSSY, options=REPEATING),
     "monotonic": Control(bug="stale-read", seen="non-monotonic"),
     "queue": Control(bug="says-executed", seen="nonlinearizable"),
     "lock": Control(bug="minority-commit", seen="nonlinearizable"),
@@ -96,7 +96,7 @@ def plan_of(
     bug: str | None = None,
     options: dict[str, Setting] | None = None,
 ) -> Plan:
-    config = RunOptions(
+    run_options = RunOptions(
         seed=seed,
         workload=workload,
         faults=faults,
@@ -105,11 +105,11 @@ def plan_of(
         concurrency=10,
         operation_timeout_ms=500,
         bug=bug,
-        options=options or {},
+        workload_options=options or {},
     )
-    check_options(config)
-    schedule = plan_faults(config, leader_first=False)
-    return Plan(config=config, schedule=schedule, world=WorldOptions(nodes=config.nodes))
+    check_options(run_options)
+    schedule = plan_faults(run_options, leader_first=False)
+    return Plan(options=run_options, schedule=schedule, world=WorldOptions(nodes=run_options.nodes))
 
 
 PAIRS: Final = [
@@ -147,7 +147,7 @@ def found_by_workload(simulated: Simulated) -> set[str]:
     history = simulated.history()
     verdicts = [
         judge(checker, history, Budget())
-        for checker in workload_of(simulated.plan.config).checkers()
+        for checker in workload_of(simulated.plan.options).checkers()
     ]
     invalid = [verdict for verdict in verdicts if isinstance(verdict, Invalid)]
     return {anomaly.kind for verdict in invalid for anomaly in verdict.anomalies}
@@ -184,7 +184,7 @@ def judged_alike(store: Path, simulated: Simulated) -> Verdict:
     plan, verdicts = simulated.plan, simulated.verdicts(Budget())
     run = store_run(store, simulated)
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
-    for named in (None, plan.config.workload):
+    for named in (None, plan.options.workload):
         options = FileOptions(asked=CheckOptions(workload=named))
         code = check_file(run.journal, options, Budget(), as_json=False)
         assert code == of_verdict(verdict), (named, verdicts)
@@ -213,7 +213,8 @@ def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.M
     )
     assert failing_run(workload), (
         f"{workload} did not report {control.seen!r} of the bug {control.bug}, which needs "
-        f"{CATALOGUE[control.bug].told('Needs') or 'luck'}; of the bugs of other workloads it "
+        f"{CATALOGUE[control.bug].docstring_part('Needs') or 'luck'};"
+        " of the bugs of other workloads it "
         f"finds: {bugs_found_by(workload) or 'none'}"
     )
 

@@ -19,7 +19,7 @@ from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
 from hearsay.workloads.keyed import KeyDistribution, pick
-from hearsay.workloads.options import Option, Setting, checked
+from hearsay.workloads.options import Option, Setting, check_setting
 
 
 def played(chosen: Workload, calls: int = 1_000) -> list[SimulatedCall]:
@@ -87,7 +87,7 @@ def test_an_option_out_of_bounds_is_refused_by_name(name: str) -> None:
         ),
     ],
 )
-def test_what_cannot_be_is_said_in_a_sentence(texts: list[str], problem: str) -> None:
+def test_impossible_option_is_refused_in_a_sentence(texts: list[str], problem: str) -> None:
     with pytest.raises(BadOption) as caught:
         settings("register", texts)
     assert str(caught.value).startswith(problem)
@@ -169,6 +169,6 @@ def test_every_workload_says_what_it_finds_and_what_it_misses(name: str) -> None
 
 def test_an_option_that_is_a_number_is_read_as_one() -> None:
     number = Option(name="n", meaning="", default=3, least=2, most=4)
-    assert checked(number, "4") == 4
+    assert check_setting(number, "4") == 4
     with pytest.raises(BadOption, match="n: 5 is not in the range 2 to 4"):
-        checked(number, 5)
+        check_setting(number, 5)

@@ -9,7 +9,7 @@ from itertools import product
 from typing import Final
 
 from hearsay.checker.base import ElementModel
-from hearsay.checker.linearizability.explanation.phrases import Acts, Told, told_of_failed
+from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation, explain_failed
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
 from hearsay.histories.notation import (
@@ -29,7 +29,7 @@ REPEATED: Final = "Duplicate element"
 
 def tell_of_elements(
     ops: Sequence[Op], evidence: Sequence[Op], model: ElementModel, clock: Clock
-) -> Told | None:
+) -> Explanation | None:
     """Explain a violation that involves only one element, such as a lost one, or return None.
 
     Args:
@@ -48,15 +48,15 @@ def tell_of_elements(
     for op in sorted(evidence, key=lambda op: (-op.completed, -op.index)):
         if isinstance(op.outcome, Ok):
             for token in model.relies_on(op.call, op.outcome):
-                if told := tale.of(op, token):
-                    return told
+                if explanation := tale.of(op, token):
+                    return explanation
     reads = [op for op in evidence if isinstance(op.call, Read)]
     appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
     missed = (tell_of_missing(pair, clock) for pair in product(reads, appends))
     return next(filter(None, missed), None)
 
 
-def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
+def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
     """Explain that a read of a set or list lacks an element that had been added, or return None.
 
     ``core`` must be the pair (read, addition); for anything else the result is None.
@@ -68,7 +68,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
         ) if add.completed < read.invoked and all(not same(element, each) for each in seen or ()):
             whole = "set" if isinstance(add.call, Add) else "list"
             lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
-            return Told(
+            return Explanation(
                 f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
                 f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
@@ -78,7 +78,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
             return None
 
 
-def tell_of_lost(ops: Sequence[Op]) -> tuple[Told, tuple[Op, ...]] | None:
+def tell_of_lost(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None:
     """Find the first read of a list or set that lacks an element that was certainly there.
 
     Return the explanation, and the ops that prove it: the addition, an earlier read that showed the
@@ -107,9 +107,9 @@ def tell_of_lost(ops: Sequence[Op]) -> tuple[Told, tuple[Op, ...]] | None:
                 continue
             for add in (witness, additions[name]):
                 if isinstance(add.outcome, Ok) and (
-                    told := tell_of_missing((read, add), clock_for((add, read)))
+                    explanation := tell_of_missing((read, add), clock_for((add, read)))
                 ):
-                    return told, (add, read)
+                    return explanation, (add, read)
             if isinstance(witness.call, Read):
                 proof = additions[name], witness, read
                 return _tell_of_vanished(_name(name), witness, read, clock_for(proof)), proof
@@ -127,9 +127,9 @@ def _shown_by(op: Op) -> list[Hashable]:
             return []
 
 
-def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Told:
+def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Explanation:
     lacking = f"process {read.process}'s read lacks {element}"
-    return Told(
+    return Explanation(
         f"{lacking} at {clock(read.completed)}, although process {earlier.process} had read that "
         f"element at {clock(earlier.completed)}, before the later read began",
         "Missing element",
@@ -137,7 +137,7 @@ def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Told
     )
 
 
-def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Told, list[Op]] | None:
+def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]] | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
     The explanation is paired with the operations among ``ops`` that appended the element.
@@ -164,7 +164,7 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Told, list[Op]] | Non
                 f" {how_often(times)}, but it was appended only {how_often(len(added))}"
             )
             sentence = f"{brief}: the list was {describe_value(seen)}"
-            return Told(sentence, REPEATED, brief), added
+            return Explanation(sentence, REPEATED, brief), added
     return None
 
 
@@ -174,7 +174,7 @@ class _Tale:
     failed: dict[Hashable, list[Op]]
     clock: Clock
 
-    def of(self, op: Op, token: Hashable) -> Told | None:
+    def of(self, op: Op, token: Hashable) -> Explanation | None:
         """Explain what is wrong with one element in the answer of ``op``, or return None.
 
         ``token`` identifies the element, in the form that ``ElementModel.relies_on`` returns.
@@ -190,12 +190,12 @@ class _Tale:
         if not sources:
             refused = self.failed.get(token)
             if not refused:
-                return Told(f"{saw} shows {element}, but nobody ever tried to add it")
+                return Explanation(f"{saw} shows {element}, but nobody ever tried to add it")
             acts = Acts(self.clock)
-            return told_of_failed(f"{saw} shows {element}", acts.did(op), refused, acts)
+            return explain_failed(f"{saw} shows {element}", acts.did(op), refused, acts)
         first = min(sources, key=lambda each: each.invoked)
         if first.invoked > op.completed:
-            return Told(
+            return Explanation(
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}"
             )
@@ -205,7 +205,7 @@ class _Tale:
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
             )
             times = how_often(len(sources))
-            return Told(f"{element} was taken by {who}, but it was enqueued only {times}")
+            return Explanation(f"{element} was taken by {who}, but it was enqueued only {times}")
         return None
 
 

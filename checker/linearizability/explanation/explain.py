@@ -26,11 +26,11 @@ from hearsay.checker.linearizability.explanation.minimal import (
     minimal_part,
     minimal_stretch,
 )
-from hearsay.checker.linearizability.explanation.phrases import Acts, Told
+from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
 from hearsay.checker.linearizability.explanation.returns import tell_of_returns
 from hearsay.checker.linearizability.explanation.texts import tell_of_texts
 from hearsay.checker.linearizability.explanation.values import tell_of_sources, tell_of_values
-from hearsay.checker.linearizability.search.search import DeadEnd, Stuck
+from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import OwnedMutex
@@ -79,7 +79,7 @@ ops. The limit is low because an explanation can do without this search.
 def explain(
     key: str,
     part: History,
-    stuck: Stuck | None,
+    counterexample: SearchCounterexample | None,
     model: Model[State],
     budget: Budget,
     *,
@@ -91,24 +91,24 @@ def explain(
     Args:
         key: The name of the key.
         part: All operations on the key.
-        stuck: The search's proof of the violation; None if no search was needed.
+        counterexample: The search's proof of the violation; None if no search was needed.
         model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.
         core: The few operations of ``within`` that contradict each other.
     """
-    if told := tell_of_missing(core, clock_for(core)):
-        return _anomaly(key, told, core, core[0])
+    if explanation := tell_of_missing(core, clock_for(core)):
+        return _anomaly(key, explanation, core, core[0])
     part = replace(part, ops=tuple(part.ops))  # Build the ops once: they are read often.
     if isinstance(model, AppendList | SetModel) and (lost := tell_of_lost(part.ops)):
-        told, few = lost
-        return _anomaly(key, told, few, few[-1])
+        explanation, few = lost
+        return _anomaly(key, explanation, few, few[-1])
     is_text = isinstance(model, Text)
     if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
         return _anomaly(key, *stale, core[0])
-    element = _of_element(part.ops, stuck.op, model) if stuck else None
+    element = _of_element(part.ops, counterexample.op, model) if counterexample else None
     within = element or within
-    is_counted = stuck is not None and stuck.counted is not None
+    is_counted = counterexample is not None and counterexample.counted is not None
     # A search is expensive for texts (many long states), and for a key that was refuted by counting
     # (too many states).
     is_hard = is_counted or (within is not None and is_text)
@@ -116,7 +116,7 @@ def explain(
     # Do not search all elements of a large collection together: they would form one huge state.
     if element is None or len(part.ops) <= SMALL_OPS_MAX:
         prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
-    known = None if stuck is None else _known(key, part, stuck, model, budget)
+    known = None if counterexample is None else _known(key, part, counterexample, model, budget)
     if known is not None and (prefix is None or known.culprit == prefix.op.index):
         clock = clock_for([part.op(index) for index in known.evidence])
         details = (*known.details, *_prefix_lines(part, prefix, clock))
@@ -125,10 +125,12 @@ def explain(
         return known  # Another proof would take hundreds of operations.
     is_list = isinstance(model, AppendList)
     if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
-        told, added = repeated
-        return _anomaly(key, told, (*added, prefix.op), prefix.op, order=_order_of(prefix))
+        explanation, added = repeated
+        return _anomaly(key, explanation, (*added, prefix.op), prefix.op, order=_order_of(prefix))
     suspects = part.ops if within is None or prefix is not None else within
-    reduced = minimal_part(suspects, prefix or stuck, model, budget, is_first=prefix is not None)
+    reduced = minimal_part(
+        suspects, prefix or counterexample, model, budget, is_first=prefix is not None
+    )
     if known is not None and len(known.evidence) < len(reduced.ops):
         return known  # This proof blames a later answer, but needs fewer operations.
     evidence = reduced.ops
@@ -136,15 +138,19 @@ def explain(
     if culprit is None:
         # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.
         last = _last_answer(evidence)
-        culprit = stuck if stuck is not None and stuck.op.index == last.op.index else last
+        culprit = (
+            counterexample
+            if counterexample is not None and counterexample.op.index == last.op.index
+            else last
+        )
         if is_list and (repeated := tell_of_repeated(part.ops, culprit.op)):
-            told, added = repeated
-            return _anomaly(key, told, (*added, culprit.op), culprit.op)
+            explanation, added = repeated
+            return _anomaly(key, explanation, (*added, culprit.op), culprit.op)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
     details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
     stale = tell_of_texts(part.ops, evidence, culprit.op, story.clock) if is_text else None
-    told, proof = stale or (story.told(model, budget), evidence)
-    return _anomaly(key, told, proof, culprit.op, details=details, order=_order_of(prefix))
+    explanation, proof = stale or (story.explain(model, budget), evidence)
+    return _anomaly(key, explanation, proof, culprit.op, details=details, order=_order_of(prefix))
 
 
 def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
@@ -163,30 +169,36 @@ def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] |
 
 
 def _known(
-    key: str, part: History, stuck: Stuck, model: Model[State], budget: Budget
+    key: str,
+    part: History,
+    counterexample: SearchCounterexample,
+    model: Model[State],
+    budget: Budget,
 ) -> Anomaly | None:
-    """Build an ``Anomaly`` from the proof that the search left in ``stuck``; None if it left none.
+    """Build an ``Anomaly`` from the proof in ``counterexample``; None if it has none.
 
     There are two kinds of proof: a value appeared more often than it was written
-    (``stuck.counted``), or an excerpt of the history is impossible by itself (``stuck.nearby``).
-    The anomaly is not necessarily the earliest one in the history.
+    (``counterexample.counted``), or an excerpt of the history is impossible by itself
+    (``counterexample.nearby``). The anomaly is not necessarily the earliest one in the history.
     """
-    if stuck.counted is not None:
-        evidence = stuck.counted.ops()
-        told = Told(tell_of_counts(stuck.counted, Acts(clock_for(evidence))))
-        return _anomaly(key, told, evidence, stuck.counted.seers[-1], details=(COUNTED,))
-    if stuck.nearby is None:
+    if counterexample.counted is not None:
+        evidence = counterexample.counted.ops()
+        explanation = Explanation(tell_of_counts(counterexample.counted, Acts(clock_for(evidence))))
+        return _anomaly(
+            key, explanation, evidence, counterexample.counted.seers[-1], details=(COUNTED,)
+        )
+    if counterexample.nearby is None:
         return None
-    reduced, end = minimal_stretch(stuck.nearby, part.ops, model, budget)
+    reduced, end = minimal_stretch(counterexample.nearby, part.ops, model, budget)
     culprit = end or _last_answer(reduced.ops)
     story = _Story(part.ops, reduced.ops, culprit, clock_for(reduced.ops), is_stretch=True)
-    told = story.told(model, budget)
-    return _anomaly(key, told, reduced.ops, culprit.op, details=_remarks(reduced))
+    explanation = story.explain(model, budget)
+    return _anomaly(key, explanation, reduced.ops, culprit.op, details=_remarks(reduced))
 
 
 def _anomaly(
     key: str,
-    told: Told,
+    explanation: Explanation,
     evidence: Sequence[Op],
     culprit: Op,
     *,
@@ -197,9 +209,9 @@ def _anomaly(
     return Anomaly(
         kind=KIND,
         source=SOURCE,
-        evidence=tuple(sorted({op.index for op in (*evidence, *told.failed)})),
-        explanation=f"key {name}: {told.sentence}",
-        headline=f"{told.name} on {name}: {told.brief}" if told.name else "",
+        evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
+        explanation=f"key {name}: {explanation.sentence}",
+        headline=f"{explanation.name} on {name}: {explanation.brief}" if explanation.name else "",
         details=details,
         culprit=culprit.index,
         order=order,
@@ -210,7 +222,7 @@ def _remarks(reduced: Reduced) -> tuple[str, ...]:
     return () if reduced.is_minimal else (NOT_MINIMAL,)
 
 
-def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
+def _order_of(prefix: SearchCounterexample | None) -> tuple[int, ...]:
     """Return op indices in an order that explains all answers up to where a search got stuck.
 
     Only the last ``_ORDER_MAX`` indices are kept.
@@ -220,16 +232,16 @@ def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
     return prefix.dead_ends[0].order[-_ORDER_MAX:]
 
 
-def _last_answer(evidence: Sequence[Op]) -> Stuck:
-    """Return a ``Stuck`` that blames the op answered last; a fallback if no search names one."""
+def _last_answer(evidence: Sequence[Op]) -> SearchCounterexample:
+    """Return a counterexample that blames the op answered last, for when no search names one."""
     answered = [op for op in evidence if isinstance(op.outcome, Ok)]
     last = max(answered, key=lambda op: (op.completed, op.index))
-    return Stuck(op=last, explained=len(answered) - 1, dead_ends=())
+    return SearchCounterexample(op=last, explained=len(answered) - 1, dead_ends=())
 
 
 def _first_stuck(
     ops: Sequence[Op], model: Model[State], budget: Budget, most: int | None = None
-) -> Stuck | None:
+) -> SearchCounterexample | None:
     """Find the earliest answer that no order of ``ops`` explains; None if none is found in budget.
 
     The search explores at most ``most`` configurations; the default limit grows with ``len(ops)``.
@@ -237,17 +249,19 @@ def _first_stuck(
     states_max = most or max(_PREFIX_STATES_MAX, len(ops))
     bounded = replace(budget, states_max=min(budget.states_max, states_max))
     found, _ = find(ops, model, bounded, traced=True, looks_ahead=False)
-    return found if isinstance(found, Stuck) else None
+    return found if isinstance(found, SearchCounterexample) else None
 
 
-def _prefix_lines(part: History, stuck: Stuck | None, clock: Clock) -> list[str]:
+def _prefix_lines(
+    part: History, counterexample: SearchCounterexample | None, clock: Clock
+) -> list[str]:
     """Describe how the longest linearizable prefix ends, and why the next op cannot follow."""
-    if stuck is None:
+    if counterexample is None:
         return ["the first impossible answer was not found within the budget"]
-    ends = stuck.dead_ends
+    ends = counterexample.dead_ends
     lines = [
-        f"first impossible answer: {describe_op(stuck.op, clock)}; "
-        f"{_answers_before(stuck.explained)}"
+        f"first impossible answer: {describe_op(counterexample.op, clock)}; "
+        f"{_answers_before(counterexample.explained)}"
     ]
     if ends and ends[0].order:
         order = ends[0].order
@@ -287,20 +301,20 @@ def _briefly(op: Op) -> str:
 class _Story:
     """The input of an explanation: a key's ``ops``, the ``evidence``, and the op to blame.
 
-    That op is ``stuck.op``. ``is_stretch`` is true if the evidence is an excerpt from the middle of
-    the history. Such an excerpt has no linearization from any starting state.
+    That op is ``counterexample.op``. ``is_stretch`` is true if the evidence is an excerpt from the
+    middle of the history. Such an excerpt has no linearization from any starting state.
     """
 
     ops: Sequence[Op]
     evidence: Sequence[Op]
-    stuck: Stuck
+    counterexample: SearchCounterexample
     clock: Clock
     is_stretch: bool = False
 
-    def told(self, model: Model[State], budget: Budget) -> Told:
+    def explain(self, model: Model[State], budget: Budget) -> Explanation:
         """Return the most specific explanation that fits the model and the evidence."""
         if isinstance(model, CasRegister):
-            accused, acts = self.stuck.op, Acts(self.clock)
+            accused, acts = self.counterexample.op, Acts(self.clock)
             if found := tell_of_values(self.ops, self.evidence, accused, model, self.clock):
                 return found
             if not self.is_stretch and (
@@ -311,14 +325,16 @@ class _Story:
             if found := tell_of_elements(self.ops, self.evidence, model, self.clock):
                 return found
         elif isinstance(model, OwnedMutex) and (said := tell_of_holders(self.evidence, self.clock)):
-            return Told(said)
+            return Explanation(said)
         return self._of_core(model) or self._impossible(self.fallback(model))
 
-    def _impossible(self, sentence: str) -> Told:
+    def _impossible(self, sentence: str) -> Explanation:
         """Return ``sentence`` as an explanation with the generic headline "Impossible answer"."""
-        return Told(sentence, "Impossible answer", Acts(self.clock).did(self.stuck.op))
+        return Explanation(
+            sentence, "Impossible answer", Acts(self.clock).did(self.counterexample.op)
+        )
 
-    def _of_core(self, model: Model[State]) -> Told | None:
+    def _of_core(self, model: Model[State]) -> Explanation | None:
         """Explain the violation with the reason that the model's near-linear algorithm gives.
 
         Return None if no such algorithm applies, or if it finds no violation in the evidence.
@@ -327,24 +343,24 @@ class _Story:
         if identified is None or isinstance(model, CasRegister):
             return None
         # Imported late, as it imports numba, which most explanations do not need.
-        from hearsay.checker.linearizability.near_linear.base import Clash  # noqa: PLC0415
+        from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
         from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
 
         answer = dispatch(History(tuple(self.evidence)).columns(), *identified)
-        if not isinstance(answer, Clash):
+        if not isinstance(answer, PatternCounterexample):
             return None
         core = [self.evidence[row] for row in answer.core]
         acts = "; ".join(dict.fromkeys(Acts(self.clock).saw(op) for op in core))
         return tell_of_missing(core, self.clock) or self._impossible(f"{acts}: {answer.hint}")
 
     def fallback(self, model: Model[State]) -> str:
-        op, sources = self.stuck.op, ""
+        op, sources = self.counterexample.op, ""
         if isinstance(model, CasRegister):
             sources = tell_of_sources(self.ops, op, model, self.clock)
-        ends = self.stuck.dead_ends
+        ends = self.counterexample.dead_ends
         states = ", or ".join(end.state for end in ends[:_DEAD_ENDS_SHOWN])
         possible = f": the state could only be {states}" if states else ""
-        if not self.stuck.all_ends:
+        if not self.counterexample.all_ends:
             possible = ""
         elif len(ends) == 1:
             possible = f": {ends[0].reason}"

@@ -10,11 +10,11 @@ from hearsay.checker.base import Budget, Model, State
 from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find, refuter
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
-from hearsay.checker.linearizability.search.search import Stretch, Stuck
+from hearsay.checker.linearizability.search.search import SearchCounterexample, Stretch
 from hearsay.checker.models.catalogue import known_as
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, changed
+from hearsay.histories.op import FOREVER, Nanos, Op, replace_fields
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns
@@ -51,7 +51,7 @@ class Reduced:
 
 def minimal_part(
     ops: Sequence[Op],
-    stuck: Stuck | None,
+    counterexample: SearchCounterexample | None,
     model: Model[State],
     budget: Budget,
     *,
@@ -59,19 +59,23 @@ def minimal_part(
 ) -> Reduced:
     """Shrink ``ops``, which have no linearization, to a minimal subset that has none either.
 
-    ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  Set
+    ``counterexample`` is where a search of ``ops`` got stuck, or None if there was no search.  Set
     ``is_first`` if the op at which it stopped is known to have the earliest impossible answer. The
     result then includes that op, and none that began after it ended.
 
     Cost: O(k log n) searches.  Here k is the size of the result, and n the size of the shortest
     non-linearizable window of the history.
     """
-    known = _beginning(ops, stuck.op.completed) if stuck is not None and is_first else ops
-    reduced = _reduced(known, stuck, model, budget)
+    known = (
+        _beginning(ops, counterexample.op.completed)
+        if counterexample is not None and is_first
+        else ops
+    )
+    reduced = _reduced(known, counterexample, model, budget)
     while reduced.is_minimal:
         # Among fewer ops, there may be fewer dependencies, for example between a lock's owners.
         again = _Oracle(reduced.ops, model, budget)
-        less = Reduction(reduced.ops, dependencies(reduced.ops, model), again).halved()
+        less = Reduction(reduced.ops, dependencies(reduced.ops, model), again).halve()
         if len(less.ops) == len(reduced.ops):
             break
         reduced = less
@@ -81,7 +85,7 @@ def minimal_part(
 
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
-) -> tuple[Reduced, Stuck | None]:
+) -> tuple[Reduced, SearchCounterexample | None]:
     """Shrink an excerpt of a register's history that is impossible from any starting value.
 
     ``stretch`` is the excerpt, and ``whole`` the history. An op is kept only together with all
@@ -91,12 +95,12 @@ def minimal_stretch(
     Return the remaining ops, and a search's proof that they are impossible (None if it found none).
     """
     oracle = _StretchOracle(stretch, budget)
-    reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
+    reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halve()
     kept = {op.index for op in reduced.ops}
     positions = [at for at, op in enumerate(stretch.ops) if op.index in kept]
     original = {op.index: op for op in whole if op.index in kept}
     ops = tuple(original[index] for index in sorted(kept))
-    return replace(reduced, ops=ops), stretch.stuck(positions, budget)
+    return replace(reduced, ops=ops), stretch.counterexample(positions, budget)
 
 
 class _StretchOracle:
@@ -113,20 +117,23 @@ class _StretchOracle:
 
     def is_bad(self, positions: Sequence[int]) -> bool:
         self._work += len(positions)
-        return self._stretch.stuck(positions, self._budget) is not None
+        return self._stretch.counterexample(positions, self._budget) is not None
 
     def is_spent(self) -> bool:
         return self._work > _WORK_IN_PYTHON_MAX or self._budget.deadline()
 
 
 def _reduced(
-    ops: Sequence[Op], stuck: Stuck | None, model: Model[State], budget: Budget
+    ops: Sequence[Op],
+    counterexample: SearchCounterexample | None,
+    model: Model[State],
+    budget: Budget,
 ) -> Reduced:
     def reduction(part: Sequence[Op]) -> Reduction:
         return Reduction(part, dependencies(part, model), _Oracle(part, model, budget))
 
-    window = None if stuck is None else reduction(ops).window(stuck)
-    return reduction(ops if window is None else window).halved()
+    window = None if counterexample is None else reduction(ops).window(counterexample)
+    return reduction(ops if window is None else window).halve()
 
 
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
@@ -136,7 +143,7 @@ def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
     proves nothing, because a later answer may still rule out every order.
     """
     return [
-        changed(op, outcome=_OPEN, completed=FOREVER)
+        replace_fields(op, outcome=_OPEN, completed=FOREVER)
         if op.completed > until and isinstance(op.outcome, Ok)
         else op
         for op in ops
@@ -241,14 +248,16 @@ class Reduction:
         self._oracle = oracle
         self._sources = sources
 
-    def window(self, stuck: Stuck) -> list[Op] | None:
+    def window(self, counterexample: SearchCounterexample) -> list[Op] | None:
         """Return a non-linearizable subset of the ops, near the op at which a search got stuck.
 
-        Take the last few ops that began before ``stuck.op`` ended, plus the ops that they depend
-        on, such as the writes that they read. Double their number until they show a violation.
-        Return None if they show none within the budget.
+        Take the last few ops that began before ``counterexample.op`` ended, plus the ops that they
+        depend on, such as the writes that they read. Double their number until they show a
+        violation. Return None if they show none within the budget.
         """
-        before = [at for at, op in enumerate(self._ops) if op.invoked <= stuck.op.completed]
+        before = [
+            at for at, op in enumerate(self._ops) if op.invoked <= counterexample.op.completed
+        ]
         size = _WINDOW_AT_FIRST
         while not self._oracle.is_spent():
             recent = self._closure(self._recent(before, size), self._sources)
@@ -271,7 +280,7 @@ class Reduction:
             at for at in before if at >= latest[0] or began <= self._ops[at].completed < FOREVER
         ]
 
-    def halved(self) -> Reduced:
+    def halve(self) -> Reduced:
         """Remove ever smaller chunks of ops as long as a violation remains (Zeller's ddmin)."""
         dependents: list[list[int]] = [[] for _ in self._sources]
         for position, needed in enumerate(self._sources):

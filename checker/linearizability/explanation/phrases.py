@@ -26,7 +26,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.values import same
 
 
-class Told(NamedTuple):
+class Explanation(NamedTuple):
     """An explanation of a violation, and the two parts of its headline.
 
     Attributes:
@@ -136,7 +136,7 @@ def of_unknown_outcome(op: Op) -> str:
     return " (its outcome unknown)" if isinstance(op.outcome, Indeterminate) else ""
 
 
-def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Told:
+def explain_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Explanation:
     """Explain that an op saw a value that only the ``failed`` operations can have written.
 
     For example: "process 4 read 7 at 1.2 s, but the only write of that value was reported as
@@ -148,7 +148,7 @@ def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> 
     which = "the only write" if len(failed) == 1 else "every write"
     such = ":" if len(failed) == 1 else ", such as"
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
-    return Told(
+    return Explanation(
         f"{saw}, but {which} of that value was reported as failed{such} {acts.attempt(first)} at"
         f" {acts.clock(first.invoked)}{reason}",
         "Failed write took effect",

@@ -21,9 +21,9 @@ from hearsay.checker.linearizability.explanation.phrases import (
     noun,
     of_unknown_outcome,
 )
-from hearsay.checker.linearizability.search.search import Stuck
+from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.histories.call import CompareAndSet, Failed, Ok
-from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
+from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
@@ -50,7 +50,7 @@ def tell_of_returns(
     answer = answer_of(accused)
     if answer is None or model.needs(accused.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
         return None
-    return _Return(evidence, model, acts, budget, accused).told()
+    return _Return(evidence, model, acts, budget, accused).explain()
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class _Return:
     budget: Budget
     seer: Op
 
-    def told(self) -> str | None:
+    def explain(self) -> str | None:
         other = self._other()
         sources = [
             op
@@ -118,7 +118,7 @@ class _Return:
 
     def _reason(self, source: Op, other: Op) -> str | None:
         """Say why the write ``source`` cannot have taken effect after ``other``; None if unsure."""
-        late = changed(
+        late = replace_fields(
             source,
             invoked=max(source.invoked, other.invoked),
             completed=min(source.completed, self.seer.completed),
@@ -128,20 +128,21 @@ class _Return:
         rest.sort(key=lambda op: op.invoked)
         # Give every op its own process: ``late`` may overlap the next op of its process.
         moved = [
-            changed(op, index=index, process=ProcessId(index)) for index, op in enumerate(rest)
+            replace_fields(op, index=index, process=ProcessId(index))
+            for index, op in enumerate(rest)
         ]
         model: Model[object] = self.model  # type: ignore[assignment]  # every value model is one
         found, _ = find(moved, model, self.budget, looks_ahead=False)
-        if not isinstance(found, Stuck):
+        if not isinstance(found, SearchCounterexample):
             return None
         which = f"{self.acts.attempt(source)}{of_unknown_outcome(source)}"
-        stuck = rest[found.op.index]
-        if stuck is late:
+        counterexample = rest[found.op.index]
+        if counterexample is late:
             return (
                 f"{which} needed the value {describe_found(source)}, which was overwritten by then"
             )
-        what = f"{self.acts.did(stuck)} at {self.acts.clock(stuck.completed)}"
-        if self.model.needs(stuck.call, answer_of(stuck)) == self._wanted:
+        what = f"{self.acts.did(counterexample)} at {self.acts.clock(counterexample.completed)}"
+        if self.model.needs(counterexample.call, answer_of(counterexample)) == self._wanted:
             return f"{which} must have taken effect earlier, to explain why {what}"
         return f"{which} cannot have restored the value, or it would be impossible that {what}"
 

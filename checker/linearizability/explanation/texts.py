@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.checker.linearizability.explanation.phrases import Acts, Told
+from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
 from hearsay.checker.models.text import text_of
 from hearsay.histories.call import Append, Failed, Ok, Read, Write
 from hearsay.histories.notation import Clock, describe_value
@@ -13,7 +13,7 @@ from hearsay.histories.op import Op
 
 def tell_of_texts(
     ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: Clock
-) -> tuple[Told, list[Op]] | None:
+) -> tuple[Explanation, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
     The object is a string that clients overwrite and append to. A read of "abc" must stem from a
@@ -49,12 +49,12 @@ def tell_of_texts(
         is_newer = all(write.completed < change.invoked for write in beginnings)
         if is_newer and change.completed < read.invoked:
             missed = f"{describe_value(piece)}, which process {change.process} had {did}"
-            told = Told(
+            explanation = Explanation(
                 f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
                 f" {clock(change.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Stale read",
                 f"process {read.process} missed {missed}",
             )
-            return told, [*beginnings[-1:], change, read]
+            return explanation, [*beginnings[-1:], change, read]
     return None

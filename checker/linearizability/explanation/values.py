@@ -10,13 +10,13 @@ from hearsay.checker.base import ValueModel
 from hearsay.checker.linearizability.explanation.dependencies import Sources
 from hearsay.checker.linearizability.explanation.phrases import (
     Acts,
-    Told,
+    Explanation,
     describe_found,
     describe_installed,
     describe_seen,
+    explain_failed,
     noun,
     of_unknown_outcome,
-    told_of_failed,
 )
 from hearsay.checker.linearizability.explanation.zones import Zone, conflict
 from hearsay.histories.call import Failed, Ok, Read
@@ -29,7 +29,7 @@ _SOURCES_SHOWN: Final = 4
 
 def tell_of_values(
     ops: Sequence[Op], evidence: Sequence[Op], accused: Op, model: ValueModel, clock: Clock
-) -> Told | None:
+) -> Explanation | None:
     """Explain why the register cannot have held the value that ``accused`` saw, or return None.
 
     Args:
@@ -41,18 +41,18 @@ def tell_of_values(
     facts = _Facts(ops, model)
     changes = [op for op in evidence if facts.replaces(op)]
     tale = _Tale(evidence, changes, facts, Acts(clock), clock)
-    templates: tuple[Callable[[Op], Told | None], ...] = (
+    templates: tuple[Callable[[Op], Explanation | None], ...] = (
         tale.phantom,
         tale.from_failed,
         tale.from_the_future,
         tale.overwritten,
-        tale.replaced,
+        tale.explain_replaced,
         tale.claimed_twice,
     )
-    if facts.seen(accused) is not None:
+    if facts.value_seen(accused) is not None:
         for template in templates:
-            if told := template(accused):
-                return told
+            if explanation := template(accused):
+                return explanation
     zones = conflict(ops, evidence, model)
     return None if zones is None else tale.both_at_once(*zones, model)
 
@@ -64,7 +64,7 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
     write of 7, but ...".
     """
     facts, acts = _Facts(ops, model), Acts(clock)
-    if facts.seen(op) is None:
+    if facts.value_seen(op) is None:
         return ""
     sources = [acts.attempt(each) + of_unknown_outcome(each) for each in facts.serving(op)]
     if facts.is_initial(op):
@@ -95,36 +95,36 @@ class _Tale:
     acts: Acts
     clock: Clock
 
-    def phantom(self, op: Op) -> Told | None:
-        if self.facts.is_initial(op) or self.facts.installers(op) or self.facts.failed(op):
+    def phantom(self, op: Op) -> Explanation | None:
+        if self.facts.is_initial(op) or self.facts.installers(op) or self.facts.failed_writers(op):
             return None
-        return Told(
+        return Explanation(
             f"{self.acts.saw(op)}, but nobody ever tried to write that value",
             "Value from nowhere",
             f"{self.acts.briefly(op)}, which nobody ever wrote",
         )
 
-    def from_failed(self, op: Op) -> Told | None:
-        failed = self.facts.failed(op)
+    def from_failed(self, op: Op) -> Explanation | None:
+        failed = self.facts.failed_writers(op)
         if self.facts.is_initial(op) or self.facts.installers(op) or not failed:
             return None
-        return told_of_failed(self.acts.saw(op), self.acts.briefly(op), failed, self.acts)
+        return explain_failed(self.acts.saw(op), self.acts.briefly(op), failed, self.acts)
 
-    def from_the_future(self, op: Op) -> Told | None:
+    def from_the_future(self, op: Op) -> Explanation | None:
         sources = self.facts.installers(op)
         if self.facts.is_initial(op) or not sources:
             return None
         first = min(sources, key=lambda source: source.invoked)
         if first.invoked <= op.completed:
             return None
-        return Told(
+        return Explanation(
             f"{self.acts.saw(op)}, before anyone wrote that value: {self.acts.attempt(first)} "
             f"began only at {self.clock(first.invoked)}",
             "Read from the future",
             f"{self.acts.briefly(op)} before anyone wrote it",
         )
 
-    def overwritten(self, op: Op) -> Told | None:
+    def overwritten(self, op: Op) -> Explanation | None:
         """Explain a stale read: the value that ``op`` saw was overwritten before ``op`` began."""
         value = describe_seen(op)
         over = self.facts.sources_over(op)
@@ -132,7 +132,7 @@ class _Tale:
             if other.invoked < over or not precedes(other, op):
                 continue
             there = self.facts.value_certainly_there(other)
-            if there is None or there == self.facts.seen(op):
+            if there is None or there == self.facts.value_seen(op):
                 continue
             if not self.facts.all_before(op, other):
                 continue
@@ -149,11 +149,11 @@ class _Tale:
             if self.facts.is_lost(other):
                 lost = describe_installed(other.call)
                 why = f"nobody ever saw {lost}, so that write may have been lost"
-                return Told(f"{finished}; {why}", name, brief)
-            return Told(f"{finished}: a stale value", name, brief)
+                return Explanation(f"{finished}; {why}", name, brief)
+            return Explanation(f"{finished}: a stale value", name, brief)
         return None
 
-    def replaced(self, op: Op) -> Told | None:
+    def explain_replaced(self, op: Op) -> Explanation | None:
         """Explain a stale read: a compare-and-set had already replaced the value ``op`` saw.
 
         This applies only if ``op`` and the compare-and-set provably saw the same write.
@@ -161,12 +161,12 @@ class _Tale:
         for other in self.changes:
             if (
                 precedes(other, op)
-                and self.facts.seen(other) == self.facts.seen(op)
+                and self.facts.value_seen(other) == self.facts.value_seen(op)
                 and not self.facts.is_initial(op)
                 and len(sources := self.facts.serving(op)) == 1
                 and self.facts.serving(other) == sources
             ):
-                return Told(
+                return Explanation(
                     f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {noun(op.call)} began: "
                     f"the value can only have come from {self.acts.attempt(sources[0])}, and "
@@ -181,11 +181,15 @@ class _Tale:
         old = f"process {op.process} {found} the old value {describe_seen(op)}"
         return f"{old} after {self.acts.done(other)}"
 
-    def claimed_twice(self, op: Op) -> Told | None:
+    def claimed_twice(self, op: Op) -> Explanation | None:
         """Explain that more compare-and-sets replaced a value than there were writes of it."""
         if not self.facts.replaces(op):
             return None
-        rivals = [each for each in self.changes if self.facts.seen(each) == self.facts.seen(op)]
+        rivals = [
+            each
+            for each in self.changes
+            if self.facts.value_seen(each) == self.facts.value_seen(op)
+        ]
         times = len(self.facts.installers(op)) + self.facts.is_initial(op)
         if len(rivals) <= times:
             return None
@@ -196,20 +200,20 @@ class _Tale:
         both = "both" if len(rivals) == 2 else "all"
         often = f"only {how_often(times)}"
         changers = " and ".join(f"process {each.process}" for each in rivals)
-        return Told(
+        return Explanation(
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
             f"in the register {often}, and each of them replaced that value",
             "Lost update",
             f"{changers} {both} replaced {describe_seen(op)}, which appeared {often}",
         )
 
-    def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Told:
+    def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Explanation:
         """Explain that the register would have had to hold two values at the same time.
 
         Each ``Zone`` is an interval in which the register must have held a value (or a chain of
         values linked by compare-and-sets). The second zone fits neither before nor after the first.
         """
-        ours, theirs = self._values_of(one, model), self._values_of(other, model)
+        one_values, other_values = self._values_of(one, model), self._values_of(other, model)
         begun = (
             "the start"
             if one.first is None
@@ -218,15 +222,16 @@ class _Tale:
         until = f"{self.clock(one.not_ended_at)}, when {self.acts.attempt(one.last)} began"
         after = f"{self.acts.attempt(other.last)} began at {self.clock(other.not_ended_at)}"
         before = (
-            f"the register began with {theirs}"
+            f"the register began with {other_values}"
             if other.first is None
             else f"{self.acts.attempt(other.first)} had finished at {self.clock(other.begun_by)}"
         )
-        return Told(
-            f"the register must have held {ours} from {begun} to {until}. That leaves no time for "
-            f"{theirs}: {after}, and {before} (each value was written only once)",
+        return Explanation(
+            f"the register must have held {one_values} from {begun}"
+            f" to {until}. That leaves no time for "
+            f"{other_values}: {after}, and {before} (each value was written only once)",
             "Two values at the same time",
-            f"the register held {theirs} at a time when it must have held {ours}",
+            f"the register held {other_values} at a time when it must have held {one_values}",
         )
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:
@@ -257,26 +262,26 @@ class _Facts:
             if installed is not None:
                 side = self._failed if isinstance(op.outcome, Failed) else self._installers
                 side.setdefault(installed, []).append(op)
-            seen = self.seen(op)
+            seen = self.value_seen(op)
             if seen is not None:
                 first = self._seen_first.get(seen, FOREVER)
                 self._seen_first[seen] = min(first, op.completed)
 
-    def seen(self, op: Op) -> Hashable | None:
+    def value_seen(self, op: Op) -> Hashable | None:
         """Return the value that ``op`` saw, or None if it was not answered or saw no value."""
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
 
     def replaces(self, op: Op) -> bool:
         """Return whether ``op`` is a successful compare-and-set that changed the value."""
         installed = self._model.installs(op.call, answer_of(op))
-        return installed is not None and self.seen(op) not in (None, installed)
+        return installed is not None and self.value_seen(op) not in (None, installed)
 
     def is_initial(self, op: Op) -> bool:
-        return self.seen(op) == self._model.initial
+        return self.value_seen(op) == self._model.initial
 
     def installers(self, op: Op) -> list[Op]:
         """Return the other ops that may have written the value that ``op`` saw."""
-        return [each for each in self._installers.get(self.seen(op), []) if each is not op]
+        return [each for each in self._installers.get(self.value_seen(op), []) if each is not op]
 
     def serving(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
@@ -288,15 +293,15 @@ class _Facts:
             self._sources = Sources(self._ops, self._model)
         return [self._ops[position] for position in self._sources.of(op)]
 
-    def failed(self, op: Op) -> list[Op]:
-        return self._failed.get(self.seen(op), [])
+    def failed_writers(self, op: Op) -> list[Op]:
+        return self._failed.get(self.value_seen(op), [])
 
     def value_certainly_there(self, op: Op) -> Hashable | None:
         """Return the value that ``op`` wrote, or else the one it saw; None unless ``op`` is ok."""
         if not isinstance(op.outcome, Ok):
             return None
         installed = self._model.installs(op.call, op.outcome)
-        return self.seen(op) if installed is None else installed
+        return self.value_seen(op) if installed is None else installed
 
     def is_lost(self, op: Op) -> bool:
         """Return whether ``op`` is an acknowledged write whose value nobody ever saw."""
@@ -326,7 +331,7 @@ class _Facts:
         sources = self._sources_in_time(op)
         if all(precedes(each, other) for each in sources):
             return True
-        seen_first = self._seen_first.get(self.seen(op), FOREVER)
+        seen_first = self._seen_first.get(self.value_seen(op), FOREVER)
         return len(sources) + self.is_initial(op) == 1 and seen_first < other.invoked
 
     def _sources_in_time(self, op: Op) -> list[Op]:

@@ -30,7 +30,7 @@ START: Final = -(2**63)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Clash(NotLinearizable):
+class PatternCounterexample(NotLinearizable):
     """A few operations that rule out every linearization.
 
     Attributes:
@@ -147,11 +147,11 @@ _PER_ROW: Final = (
     *("argument", "expected", "result"),
 )
 
-Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[Clash]]]
+Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[PatternCounterexample]]]
 """A check that returns one result per key. Results name ops by their position in the input."""
 
 
-def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
+def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[PatternCounterexample], ...]:
     """Run ``algorithm`` on each key; the results name ops by their position in ``columns``."""
     from hearsay.checker.linearizability.near_linear.ties import spread, touching
 
@@ -172,13 +172,15 @@ def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
     return tuple(answers)
 
 
-def clash_of(evidence: set[int], core: Sequence[int], hint: str) -> Clash:
+def counterexample_of(evidence: set[int], core: Sequence[int], hint: str) -> PatternCounterexample:
     """Build the proof of a violation from row numbers of ops.
 
     ``core`` has the few ops that contradict each other, and ``hint`` says why. ``evidence`` has the
     further ops that the proof needs.
     """
-    return Clash(evidence=tuple(sorted({*evidence, *core})), core=tuple(core), hint=hint)
+    return PatternCounterexample(
+        evidence=tuple(sorted({*evidence, *core})), core=tuple(core), hint=hint
+    )
 
 
 def each_once(numbers: Int64s) -> Int64s:
@@ -186,12 +188,12 @@ def each_once(numbers: Int64s) -> Int64s:
     return np.flatnonzero(np.bincount(numbers))
 
 
-def _mapped(answer: Answer[Clash], row: Int64s) -> Answer[Clash]:
+def _mapped(answer: Answer[PatternCounterexample], row: Int64s) -> Answer[PatternCounterexample]:
     match answer:
         case Linearizable(order=order):
             return Linearizable(lambda: row[order()])
-        case Clash(evidence=evidence, core=core, hint=hint):
-            return Clash(
+        case PatternCounterexample(evidence=evidence, core=core, hint=hint):
+            return PatternCounterexample(
                 evidence=tuple(sorted(row[list(evidence)].tolist())),
                 core=tuple(row[list(core)].tolist()),
                 hint=hint,

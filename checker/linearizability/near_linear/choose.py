@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.near_linear.base import Algorithm, Clash, judge
+from hearsay.checker.linearizability.near_linear.base import Algorithm, PatternCounterexample, judge
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Columns
 
@@ -24,7 +24,9 @@ MODELS: Final = frozenset(
 """The models with a near-linear algorithm, named as in ``hearsay.checker.models.catalogue``."""
 
 
-def dispatch(columns: Columns, model_name: str, initial: Scalar = None) -> Answer[Clash]:
+def dispatch(
+    columns: Columns, model_name: str, initial: Scalar = None
+) -> Answer[PatternCounterexample]:
     """Judge the operations on one object with the algorithm for its model.
 
     Args:
@@ -39,7 +41,7 @@ def dispatch(columns: Columns, model_name: str, initial: Scalar = None) -> Answe
 
 def dispatch_all(
     columns: Columns, model_name: str, initial: Scalar = None
-) -> tuple[Answer[Clash], ...]:
+) -> tuple[Answer[PatternCounterexample], ...]:
     """Judge each key as ``dispatch`` does, all in one pass.
 
     The results are in the order of ``columns.keys``, and name ops by their position in ``columns``.

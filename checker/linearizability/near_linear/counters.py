@@ -23,9 +23,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
     START,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
 )
 from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
@@ -55,7 +55,7 @@ _HINTS: Final = {
 _NONE, _SEEN, _TOLD, _FREE, _IDLE = range(5)
 
 
-def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its counter are linearizable.
 
     The algorithm covers reads, and increments that are not negative. Some increments return the new
@@ -118,7 +118,7 @@ def _numbers(rows: Rows) -> tuple[Int64s, Int64s, Int64s]:
 
 def _answer(
     rows: Rows, key: int, initial: int | None, level: Int64s, code: int, core: list[int]
-) -> Answer[Clash]:
+) -> Answer[PatternCounterexample]:
     if code == _FINE:
         return Linearizable(lambda: _witness(rows, key, level))
     if code in _REASONS:
@@ -126,7 +126,9 @@ def _answer(
     return _violation(rows, key, initial, code, core)
 
 
-def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[int]) -> Clash:
+def _violation(
+    rows: Rows, key: int, initial: int | None, code: int, core: list[int]
+) -> PatternCounterexample:
     """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
 
     Some kinds need more ops as evidence: the increments that may have taken effect earlier, and a
@@ -135,7 +137,7 @@ def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[
     low, high = rows.span(key)
     named = [at for at in core if at >= 0]
     if code in (_BELOW, _PASSED):
-        return clash_of(set(), named, _HINTS[code])
+        return counterexample_of(set(), named, _HINTS[code])
     kind, outcome = rows.kinds(*_CALLS)[low:high], rows.outcome[low:high]
     increments = np.flatnonzero((kind == _INCREMENT) & (outcome != FAILED)) + low
     reads = [at for at in named if kind[at - low] == _READ]
@@ -158,7 +160,7 @@ def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[
         if later == until:
             break
         until = later
-    return clash_of(
+    return counterexample_of(
         {*reads, *increments[rows.invoked[increments] <= until].tolist()}, named, _HINTS[code]
     )
 

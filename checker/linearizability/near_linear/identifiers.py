@@ -15,16 +15,16 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecid
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
 )
 from hearsay.histories.columns import Int64s
 
 _CALLS: Final = ("generate-id",)
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether all identifiers that were given out differ.
 
     Cost: O(n log n).
@@ -33,7 +33,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     return [_decide_key(rows, kind, *rows.span(key)) for key in range(rows.keys)]
 
 
-def _decide_key(rows: Rows, kind: Int64s, low: int, high: int) -> Answer[Clash]:
+def _decide_key(rows: Rows, kind: Int64s, low: int, high: int) -> Answer[PatternCounterexample]:
     if np.any((kind[low:high] < 0) & (rows.outcome[low:high] != FAILED)):
         return Undecided(reason="the history has an operation that does not ask for an identifier")
     answered = low + np.flatnonzero(rows.outcome[low:high] == OK)
@@ -42,5 +42,5 @@ def _decide_key(rows: Rows, kind: Int64s, low: int, high: int) -> Answer[Clash]:
     again = np.flatnonzero(np.diff(given[order]) == 0)
     if again.size:
         core = answered[order[again[0] : again[0] + 2]].tolist()
-        return clash_of(set(), core, "both got the same identifier")
+        return counterexample_of(set(), core, "both got the same identifier")
     return Linearizable(lambda: answered)

@@ -20,7 +20,13 @@ import numpy as np
 from hearsay.checker.kernels.jit import jit
 from hearsay.checker.kernels.sorting import ascending
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.near_linear.base import FAILED, OK, Clash, Rows, clash_of
+from hearsay.checker.linearizability.near_linear.base import (
+    FAILED,
+    OK,
+    PatternCounterexample,
+    Rows,
+    counterexample_of,
+)
 from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
@@ -201,16 +207,17 @@ def answer_of(
     code: int,
     core: list[int],
     hints: Mapping[int, str],
-    violation: Callable[[int, list[int]], Clash],
+    violation: Callable[[int, list[int]], PatternCounterexample],
     witness: Callable[[], Int64s],
-) -> Answer[Clash]:
+) -> Answer[PatternCounterexample]:
     """Convert a kernel's result code for one key to an ``Answer``.
 
     Args:
         code: The code that the kernel returned.
         core: The indices of the ops that contradict each other, padded with -1.
         hints: Maps the violation codes of the caller's own algorithm to their messages.
-        violation: Builds the ``Clash`` for those codes, from ``code`` and the unpadded ``core``.
+        violation: Builds the ``PatternCounterexample`` for those codes, from ``code`` and the
+            unpadded ``core``.
         witness: A callback that computes the linearization, used if the code is ``FINE``.
     """
     named = [at for at in core if at >= 0]
@@ -221,7 +228,7 @@ def answer_of(
     if code in hints:
         return violation(code, named)
     # The other codes come from ``pair``; the ops in ``core`` are enough to prove them.
-    return clash_of(set(), named, HINTS[code])
+    return counterexample_of(set(), named, HINTS[code])
 
 
 def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:

@@ -19,9 +19,9 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecid
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
     each_once,
 )
 from hearsay.histories.call import Scalar, Value
@@ -52,7 +52,7 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its list are linearizable.
 
     The algorithm covers appends and reads of the whole list, if each element that was read was
@@ -145,7 +145,7 @@ def same_prefixes(longest: tuple[Scalar, ...], lists: Sequence[tuple[Scalar, ...
     return [identity(longest[: len(each)]) == identity(each) for each in lists]
 
 
-def decide_placed(rows: Rows, place: Int64s) -> list[Answer[Clash]]:
+def decide_placed(rows: Rows, place: Int64s) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether its list is linearizable, from precomputed list positions.
 
     ``place`` has one number per op. For a read, it is the length of the list returned. For an
@@ -161,7 +161,9 @@ def decide_placed(rows: Rows, place: Int64s) -> list[Answer[Clash]]:
     ]
 
 
-def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(
+    rows: Rows, key: int, place: Int64s, code: int, core: list[int]
+) -> Answer[PatternCounterexample]:
     if code == _FINE:
         return Linearizable(lambda: _witness(rows, key, place))
     if code in _REASONS:
@@ -169,7 +171,9 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
     return _violation(rows, key, place, code, core)
 
 
-def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
+def _violation(
+    rows: Rows, key: int, place: Int64s, code: int, core: list[int]
+) -> PatternCounterexample:
     """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
 
     Add the ops that a person needs to verify the proof. First add a read that saw the appends in
@@ -193,7 +197,7 @@ def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) 
     shown[-1] = False
     appends = (kind == _APPEND) & (rows.outcome != FAILED) & shown[rows.argument]
     evidence = {low + int(at) for at in np.flatnonzero(appends[low:high])}
-    return clash_of(evidence | set(reads), named, _HINTS[code])
+    return counterexample_of(evidence | set(reads), named, _HINTS[code])
 
 
 def _witness(rows: Rows, key: int, place: Int64s) -> Int64s:

@@ -22,9 +22,9 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecid
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
 )
 from hearsay.histories.columns import Int64s
 
@@ -56,7 +56,9 @@ class Lock(Enum):
     """One owner holds the lock at a time, and gets a larger token than all earlier owners."""
 
 
-def decide_keys(rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1) -> list[Answer[Clash]]:
+def decide_keys(
+    rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1
+) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its lock are linearizable.
 
     The algorithm covers histories in which each owner made one call at a time, and none after an
@@ -110,7 +112,9 @@ def _tokens(rows: Rows) -> Int64s:
     return np.where(rows.result >= 0, _integers(rows, rows.result), _NONE)
 
 
-def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(
+    rows: Rows, key: int, moment: Int64s, code: int, core: list[int]
+) -> Answer[PatternCounterexample]:
     if code == _FINE:
         return Linearizable(lambda: _witness(rows, key, moment))
     if code in _REASONS:
@@ -118,14 +122,14 @@ def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) ->
     return _violation(rows, key, moment, code, core[0])
 
 
-def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clash:
+def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> PatternCounterexample:
     """Build the proof of a violation found at the op with index ``at``; ``code`` says which kind.
 
     The evidence has the relevant calls (see ``_session``) of each lock owner involved.
     """
     if code == _UNHELD:
         mine = [other for other in _session(rows, key, at) if other <= at]
-        return clash_of(set(mine), [at], _HINTS[code])
+        return counterexample_of(set(mine), [at], _HINTS[code])
     if code == _TOKENS:
         order = [other for other in _witness(rows, key, moment).tolist() if other != at]
         acquired = [
@@ -133,10 +137,10 @@ def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clas
             for other in order
             if rows.kinds(*_CALLS)[other] == _ACQUIRE and moment[other] <= moment[at]
         ]
-        told = [place for place, other in enumerate(acquired) if rows.result[other] >= 0]
-        core = [*acquired[told[-1] if told else 0 :], at]
+        with_token = [place for place, other in enumerate(acquired) if rows.result[other] >= 0]
+        core = [*acquired[with_token[-1] if with_token else 0 :], at]
         evidence = {other for each in core for other in _session(rows, key, each)}
-        return clash_of(evidence, core, _HINTS[code])
+        return counterexample_of(evidence, core, _HINTS[code])
     kind = rows.kinds(*_CALLS)
     low, high = rows.span(key)
     begun = (moment[low:high] <= moment[at]) & (moment[low:high] != _NEVER)
@@ -150,7 +154,7 @@ def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clas
             session = _session(rows, key, int(of_owner[-1]))
             evidence |= set(session)
             core.append(session[0])
-    return clash_of(evidence, core[::-1], _HINTS[code])
+    return counterexample_of(evidence, core[::-1], _HINTS[code])
 
 
 def _session(rows: Rows, key: int, at: int) -> list[int]:

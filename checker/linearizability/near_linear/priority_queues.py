@@ -23,7 +23,12 @@ import numpy as np
 from hearsay.checker.kernels.jit import jit
 from hearsay.checker.kernels.sorting import ascending, distinct, first_from
 from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.near_linear.base import Clash, Rows, clash_of, each_once
+from hearsay.checker.linearizability.near_linear.base import (
+    PatternCounterexample,
+    Rows,
+    counterexample_of,
+    each_once,
+)
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
     EMPTY,
@@ -54,7 +59,7 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its priority queue are linearizable.
 
     Items must be all integers or all text, and each item that came out must have gone in only once.
@@ -106,20 +111,24 @@ def _ascending(values: list[Value]) -> Int64s:
     return np.array(order, dtype=np.int64)
 
 
-def _answer(rows: Rows, key: int, rank: Int64s, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(
+    rows: Rows, key: int, rank: Int64s, code: int, core: list[int]
+) -> Answer[PatternCounterexample]:
     violation = partial(_violation, rows, key, rank)
     return answer_of(code, core, _HINTS, violation, partial(_witness, rows, key, rank))
 
 
-def _violation(rows: Rows, key: int, rank: Int64s, code: int, named: list[int]) -> Clash:
+def _violation(
+    rows: Rows, key: int, rank: Int64s, code: int, named: list[int]
+) -> PatternCounterexample:
     items, _, _ = pair_part(rows, key)
     if code == EMPTY:
-        return clash_of(ops_there(rows, items, named[0]), named, _HINTS[code])
+        return counterexample_of(ops_there(rows, items, named[0]), named, _HINTS[code])
     taken = items[:, items[TAKE] == named[0]][:, 0]
     of_item = rank[rows.argument[items[PUT]]]
     smaller = items[:, of_item < rank[rows.argument[taken[PUT]]]]
     there = covering(smaller, int(taken[TAKE_FROM]), int(taken[TAKE_BY]))
-    return clash_of(set(ops_of(smaller, there)), [int(taken[PUT]), named[0]], _HINTS[code])
+    return counterexample_of(set(ops_of(smaller, there)), [int(taken[PUT]), named[0]], _HINTS[code])
 
 
 def _witness(rows: Rows, key: int, rank: Int64s) -> Int64s:

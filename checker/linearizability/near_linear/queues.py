@@ -22,7 +22,12 @@ import numpy as np
 from hearsay.checker.kernels.jit import jit
 from hearsay.checker.kernels.sorting import ascending
 from hearsay.checker.linearizability.answer import Answer
-from hearsay.checker.linearizability.near_linear.base import START, Clash, Rows, clash_of
+from hearsay.checker.linearizability.near_linear.base import (
+    START,
+    PatternCounterexample,
+    Rows,
+    counterexample_of,
+)
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
     EMPTY,
@@ -53,7 +58,7 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its FIFO queue are linearizable.
 
     The algorithm covers histories in which every dequeued value was enqueued only once. Enqueues
@@ -79,7 +84,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     return _decide_keys(rows, fifo=True)
 
 
-def decide_unordered_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_unordered_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its unordered queue are linearizable.
 
     Correctness: Without order, items do not block each other. The only constraint is that a dequeue
@@ -90,7 +95,7 @@ def decide_unordered_keys(rows: Rows) -> list[Answer[Clash]]:
     return _decide_keys(rows, fifo=False)
 
 
-def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[Clash]]:
+def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample]]:
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     _decide(
@@ -103,7 +108,9 @@ def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[Clash]]:
     ]
 
 
-def _answer(rows: Rows, key: int, fifo: bool, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(
+    rows: Rows, key: int, fifo: bool, code: int, core: list[int]
+) -> Answer[PatternCounterexample]:
     if code == SEARCH and fifo and _is_explained(rows, key):
         code = FINE
     return answer_of(
@@ -111,7 +118,7 @@ def _answer(rows: Rows, key: int, fifo: bool, code: int, core: list[int]) -> Ans
     )
 
 
-def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
+def _violation(rows: Rows, key: int, code: int, named: list[int]) -> PatternCounterexample:
     evidence: set[int] = set()
     items, _, unsure = pair_part(rows, key)
     if code == EMPTY:
@@ -121,7 +128,7 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
         last = int(np.flatnonzero(items[PUT, needy] == named[0])[0])
         evidence |= set(ops_of(items, [*needy[: last + 1], *behind[: last + 1]]))
         evidence |= {at for at in unsure if rows.invoked[at] <= deadlines[last]}
-    return clash_of(evidence, named, _HINTS[code])
+    return counterexample_of(evidence, named, _HINTS[code])
 
 
 def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], list[int]]:

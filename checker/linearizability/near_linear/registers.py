@@ -21,16 +21,16 @@ import numpy as np
 
 from hearsay.checker.kernels.jit import inner_jit, jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.near_linear.bad_patterns import counterexample
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
     START,
     UNKNOWN,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
 )
-from hearsay.checker.linearizability.near_linear.clashes import clash
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Int64s
 
@@ -53,12 +53,12 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its register are linearizable.
 
     The algorithm covers reads, writes, and compare-and-sets that return the value they found. Each
     value that was seen must have only one possible source; otherwise the algorithm can still find
-    some violations (see ``clash``), but cannot prove linearizability.
+    some violations (see ``counterexample``), but cannot prove linearizability.
 
     Correctness: An operation that saw a value follows the one that installed it, without another
     installation in between. A compare-and-set follows all operations that saw the value it
@@ -111,18 +111,22 @@ def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
     return bool((makers[rows.result[seeing]] > 1).any())
 
 
-def _answer(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(
+    rows: Rows, key: int, first: int, code: int, core: list[int]
+) -> Answer[PatternCounterexample]:
     if code == _FINE:
         return Linearizable(lambda: _witness(rows, key, first))
     if code == _TWICE:
-        return clash(rows, key, first) or Undecided(reason=_REASONS[code])
+        return counterexample(rows, key, first) or Undecided(reason=_REASONS[code])
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
     return _violation(rows, key, first, code, core)
 
 
-def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting ops; ``core`` has their indices, ``code`` the reason.
+def _violation(
+    rows: Rows, key: int, first: int, code: int, core: list[int]
+) -> PatternCounterexample:
+    """Return a counterexample; ``core`` has the indices of its ops, ``code`` the reason.
 
     The evidence must be a violation by itself, so more ops are added to it. Each op that saw a
     value brings in the write of that value. Each indeterminate write brings in an op that saw its
@@ -151,7 +155,9 @@ def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> 
             readers = (kind != _WRITE) & (sees == argument[at]) & (answered | installs)
             certain = readers & answered
             work.extend(np.flatnonzero(certain)[:1].tolist() or np.flatnonzero(readers).tolist())
-    return clash_of({at + low for at in evidence}, [at + low for at in named], _HINTS[code])
+    return counterexample_of(
+        {at + low for at in evidence}, [at + low for at in named], _HINTS[code]
+    )
 
 
 def _witness(rows: Rows, key: int, first: int) -> Int64s:

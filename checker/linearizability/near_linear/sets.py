@@ -21,9 +21,9 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecid
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
     OK,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
     each_once,
 )
 from hearsay.checker.linearizability.near_linear.lists import Numbers, is_plain, tuple_of
@@ -58,7 +58,7 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its set are linearizable.
 
     The algorithm covers histories in which each element that was seen was added once. Besides
@@ -158,7 +158,7 @@ def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
     return members if len(members) == len(elements) else None
 
 
-def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[Clash]]:
+def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether its set is linearizable, given the result of ``places``.
 
     Both arrays have one entry per op. If reads returned {a} and {a, b, c}, then "add a" and the
@@ -191,7 +191,7 @@ def _truths(rows: Rows) -> Int64s:
 
 def _answer(
     rows: Rows, key: int, place: Int64s, when: tuple[Int64s, Int64s], code: int, core: list[int]
-) -> Answer[Clash]:
+) -> Answer[PatternCounterexample]:
     if code == _FINE:
         return Linearizable(lambda: _witness(rows, key, *when))
     if code in _REASONS:
@@ -199,23 +199,25 @@ def _answer(
     return _violation(rows, key, place, code, core)
 
 
-def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting ops; ``core`` has their indices, ``code`` the reason.
+def _violation(
+    rows: Rows, key: int, place: Int64s, code: int, core: list[int]
+) -> PatternCounterexample:
+    """Return a counterexample; ``core`` has the indices of its ops, ``code`` the reason.
 
-    ``Clash.evidence`` also gets the reads that show in what order elements were added, and all
-    additions of elements in these reads.
+    ``PatternCounterexample.evidence`` also gets the reads that show in what order elements were
+    added, and all additions of elements in these reads.
     """
     low, high = rows.span(key)
     kind = rows.kinds(*_CALLS)
     named = [at for at in core if at >= 0]
     if code == _PHANTOM:
-        return clash_of(set(), named, _HINTS[code])
+        return counterexample_of(set(), named, _HINTS[code])
     answered = low + np.flatnonzero((kind[low:high] == _READ) & (rows.outcome[low:high] == OK))
     reads = [at for at in named if kind[at] == _READ]
     if code == _APART:
         odd = _members(rows.values[rows.result[reads[0]]], plain=False)
         if odd is None:
-            return clash_of(set(), named, _HINTS[_REPEATED])
+            return counterexample_of(set(), named, _HINTS[_REPEATED])
         for at in answered.tolist():
             other = _members(rows.values[rows.result[at]], plain=False)
             if other is not None and not other <= odd and not odd <= other:
@@ -237,7 +239,7 @@ def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) 
         shown[numbers.of(tuple_of(rows.values[rows.result[at]]))] = True
     shown[-1] = False
     added = (kind == _ADD) & (rows.outcome != FAILED) & shown[rows.argument]
-    return clash_of(
+    return counterexample_of(
         {low + int(at) for at in np.flatnonzero(added[low:high])} | set(reads), named, _HINTS[code]
     )
 

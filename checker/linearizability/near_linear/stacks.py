@@ -25,9 +25,9 @@ from hearsay.checker.kernels.sorting import ascending, first_from
 from hearsay.checker.linearizability.answer import Answer
 from hearsay.checker.linearizability.near_linear.base import (
     START,
-    Clash,
+    PatternCounterexample,
     Rows,
-    clash_of,
+    counterexample_of,
 )
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
@@ -67,7 +67,7 @@ _HINTS: Final = {
 }
 
 
-def decide_keys(rows: Rows) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its stack are linearizable.
 
     The algorithm covers histories in which each item that came out went in once. There may be pops
@@ -99,21 +99,21 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     ]
 
 
-def _answer(rows: Rows, key: int, code: int, core: list[int]) -> Answer[Clash]:
+def _answer(rows: Rows, key: int, code: int, core: list[int]) -> Answer[PatternCounterexample]:
     return answer_of(
         code, core, _HINTS, partial(_violation, rows, key), partial(_witness, rows, key)
     )
 
 
-def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
+def _violation(rows: Rows, key: int, code: int, named: list[int]) -> PatternCounterexample:
     items, _, _ = pair_part(rows, key)
     if code == EMPTY:
-        return clash_of(ops_there(rows, items, named[0]), named[:1], _HINTS[code])
+        return counterexample_of(ops_there(rows, items, named[0]), named[:1], _HINTS[code])
     items = items[:, _unstacked(items)[1]]
     chosen = ddmin(
         range(items.shape[1]), lambda some: bool(_unstacked(items[:, list(some)])[1].size)
     )
-    return clash_of(set(), ops_of(items, chosen), _HINTS[code])
+    return counterexample_of(set(), ops_of(items, chosen), _HINTS[code])
 
 
 def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:

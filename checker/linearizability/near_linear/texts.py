@@ -22,7 +22,13 @@ import numpy as np
 
 from hearsay.checker.linearizability.answer import Answer, Undecided
 from hearsay.checker.linearizability.near_linear import registers
-from hearsay.checker.linearizability.near_linear.base import FAILED, OK, Clash, Rows, clash_of
+from hearsay.checker.linearizability.near_linear.base import (
+    FAILED,
+    OK,
+    PatternCounterexample,
+    Rows,
+    counterexample_of,
+)
 from hearsay.histories.call import Scalar, Value
 from hearsay.histories.columns import FUNCTIONS, NO_VALUE
 
@@ -65,7 +71,7 @@ class _Calls(NamedTuple):
     said: list[int]
 
 
-def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
+def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounterexample]]:
     """Decide whether the operations on the text of each key are linearizable.
 
     The algorithm requires that only one sequence of writes and appends can produce each read's
@@ -83,7 +89,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     names = ("f", "argument", "expected", "result")
     as_register = {name: np.full(rows.row.size, NO_VALUE, dtype=np.int64) for name in names}
     as_register["f"][:] = FUNCTIONS.index("read")
-    special: dict[int, Answer[Clash]] = {}
+    special: dict[int, Answer[PatternCounterexample]] = {}
     kind = rows.kinds("read", "write", "append")
     said = np.where(kind == _READ, rows.result, rows.argument)
     calls_by_row = _Calls(kind.tolist(), rows.outcome.tolist(), said.tolist())
@@ -102,7 +108,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
                     as_register[name][row] = numbers.setdefault(value, len(numbers))
     answers = registers.decide_keys(replace(rows, values=tuple(numbers), **as_register), first)
     return [
-        special.get(key) or (calls.shown(answer) if isinstance(answer, Clash) else answer)
+        special.get(key)
+        or (calls.add_reads(answer) if isinstance(answer, PatternCounterexample) else answer)
         for key, (calls, answer) in enumerate(zip(keys, answers, strict=True))
     ]
 
@@ -126,10 +133,10 @@ class _Key:
         self._place: dict[int, str] = {}
         self._possible: dict[str, bool] = {}
 
-    def problem(self) -> Answer[Clash] | None:
+    def problem(self) -> Answer[PatternCounterexample] | None:
         """Explain each read's answer as one write followed by appends; return None on success.
 
-        Otherwise return the key's verdict: a ``Clash``, or ``Undecided``.
+        Otherwise return the key's verdict: a ``PatternCounterexample``, or ``Undecided``.
         """
         if any(self._kind[row] < 0 for row in self._rows) or not all(
             isinstance(text, str) for text in self._text.values()
@@ -144,11 +151,11 @@ class _Key:
                     return problem
         return None
 
-    def _explain(self, text: str, reader: int) -> Answer[Clash] | None:
+    def _explain(self, text: str, reader: int) -> Answer[PatternCounterexample] | None:
         """Record which write and appends produced ``text``; ``reader`` is the index of its read.
 
         Return None on success, ``Undecided`` if the text can be composed in several ways, or a
-        ``Clash`` if no composition is consistent.
+        ``PatternCounterexample`` if no composition is consistent.
         """
         whole = text
         while text != self._initial and text not in self._made:
@@ -163,14 +170,14 @@ class _Key:
             if row == _TWICE:
                 return _AMBIGUOUS
             if row is None:
-                return clash_of(self._behind(whole), [reader], _NOBODY)
+                return counterexample_of(self._behind(whole), [reader], _NOBODY)
             self._made[text] = _Made(row, text[: -len(ends[0])] if ends else None, reader)
             if ends:
                 other = self._place.setdefault(row, text)
                 if other != text:
                     readers = [self._made[other].reader, reader]
                     evidence = self._behind(whole) | self._behind(str(self._text[readers[0]]))
-                    return clash_of(evidence, readers, _APART)
+                    return counterexample_of(evidence, readers, _APART)
                 text = text[: -len(ends[0])]
         is_written = self._initial in self._makers[_WRITE]
         return _AMBIGUOUS if text == self._initial and is_written else None
@@ -193,8 +200,8 @@ class _Key:
                 possible[pending.pop()] = is_start or any(possible[rest] for rest in rests)
         return possible[text]
 
-    def stale_read(self, rows: Rows) -> Clash | None:
-        """Return a ``Clash`` if a read misses the last write or append before it, else None.
+    def stale_read(self, rows: Rows) -> PatternCounterexample | None:
+        """Return a counterexample if a read misses the last write or append before it, else None.
 
         The miss is excused if another write may have overwritten the missed op, and the read's
         answer begins with the value of that write.
@@ -220,7 +227,7 @@ class _Key:
                 parts = {
                     r for r in made if invoked[r] <= ended[read] and str(self._text[r]) in text
                 }
-                return clash_of(parts, [read, newest], _STALE)
+                return counterexample_of(parts, [read, newest], _STALE)
         return None
 
     def _behind(self, text: str) -> set[int]:
@@ -237,14 +244,14 @@ class _Key:
             text = made.before
         return rows
 
-    def shown(self, clash: Clash) -> Clash:
-        """Return ``clash`` plus the reads that show which string each of its appends extended."""
-        evidence = set(clash.evidence)
-        for row in clash.evidence:
+    def add_reads(self, counterexample: PatternCounterexample) -> PatternCounterexample:
+        """Add to ``counterexample`` the reads that show which string each append extended."""
+        evidence = set(counterexample.evidence)
+        for row in counterexample.evidence:
             if row in self._place:
                 reader = self._made[self._place[row]].reader
                 evidence |= {reader, *self._behind(str(self._text[reader]))}
-        return clash_of(evidence, clash.core, clash.hint)
+        return counterexample_of(evidence, counterexample.core, counterexample.hint)
 
     def of_register(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
         """Yield each op as a register op: (index, function, argument, cas's old value, result)."""

@@ -49,7 +49,7 @@ class LookAhead:
         self.hidden = 0
         """A bitmask of the writes in flight whose value no operation reads or expects."""
 
-    def invoked(self, op: Op, bit: int) -> None:
+    def record_invocation(self, op: Op, bit: int) -> None:
         """Note the invocation of an op that will be answered.
 
         ``bit`` is a power of two that represents ``op`` in the search's bitmasks until it returns.
@@ -61,7 +61,7 @@ class LookAhead:
         if self.is_blind(op) and self._model.installs(op.call, answer_of(op)) not in self._wanted:
             self.hidden |= bit
 
-    def returned(self, op: Op, bit: int) -> None:
+    def record_return(self, op: Op, bit: int) -> None:
         """Note that ``op`` completed, which frees the ``bit`` that stood for it."""
         demand = self._demands.get(self._found(op))
         if demand is not None:

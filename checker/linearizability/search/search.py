@@ -45,8 +45,9 @@ Trail: TypeAlias = "tuple[int, Trail] | None"
 class DeadEnd:
     """A state that was possible when the search got stuck, and why the next op does not fit it.
 
-    ``state`` describes the state, and ``reason`` says why ``Stuck.op`` cannot follow. ``order`` has
-    the op indices of a linearization that leads there, if the search recorded it.
+    ``state`` describes the state, and ``reason`` says why ``SearchCounterexample.op`` cannot
+    follow. ``order`` has the op indices of a linearization that leads there, if the search recorded
+    it.
     """
 
     state: str
@@ -93,13 +94,15 @@ class Stretch(Protocol):
         """Return whether any check of a subset of the ops ran out of time or memory."""
         ...
 
-    def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
+    def counterexample(
+        self, positions: Sequence[int], budget: Budget
+    ) -> SearchCounterexample | None:
         """Try to prove that ``self.ops`` at these sorted positions are not linearizable."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stuck(NotLinearizable):
+class SearchCounterexample(NotLinearizable):
     """A search's proof of a violation: no configuration was left when ``op`` returned.
 
     Attributes:
@@ -136,7 +139,7 @@ def search(
     *,
     traced: bool = False,
     looks_ahead: bool = True,
-) -> Answer[Stuck]:
+) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable.
 
     Failed operations are ignored. An indeterminate one may take effect at any time after its
@@ -150,8 +153,8 @@ def search(
             them.
         traced: If true, record the linearization, which takes O(n) memory.
         looks_ahead: If true, prune configurations that contradict later answers, which is much
-            faster. ``Stuck.op`` is then merely where the search noticed the violation; otherwise it
-            is the first completion that nothing explains.
+            faster. ``SearchCounterexample.op`` is then merely where the search noticed the
+            violation; otherwise it is the first completion that nothing explains.
 
     Cost: exponential in the number of concurrent ops that change state, linear in the history.
     """
@@ -213,10 +216,11 @@ class OpenSearch(Generic[State]):
         if isinstance(op.outcome, Ok) or not self._search.observes_only(op):
             self._search.invoke(op, predecessor)
 
-    def complete(self, op: Op) -> Stuck | Undecided | None:
+    def complete(self, op: Op) -> SearchCounterexample | Undecided | None:
         """Handle the completion of ``op``; return None if its answer can be explained.
 
-        Otherwise return ``Stuck``, or ``Undecided`` if the budget ran out; the search is then over.
+        Otherwise return ``SearchCounterexample``, or ``Undecided`` if the budget ran out; the
+        search is then over.
         """
         found = self._search.complete(op, self._returned)
         self._returned += 1
@@ -304,7 +308,9 @@ class _Search(Generic[State]):
         self._kinds: dict[Hashable, _Kind] = {}
         self._guards = 0
 
-    def run(self, ops: Sequence[Op], predecessors: Mapping[int, int]) -> Answer[Stuck]:
+    def run(
+        self, ops: Sequence[Op], predecessors: Mapping[int, int]
+    ) -> Answer[SearchCounterexample]:
         returned = 0
         for is_return, op in _events(ops):
             if not is_return:
@@ -317,7 +323,7 @@ class _Search(Generic[State]):
         trail = next(iter(self._frontier.values()))[0].trail
         return Linearizable(lambda: _as_array(_order(trail)), self._explored)
 
-    def complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
+    def complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         """Handle the completion of ``op``; ``returned`` is the number of earlier completions."""
         self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
         return self._complete(op, returned)
@@ -325,7 +331,7 @@ class _Search(Generic[State]):
     def observes_only(self, op: Op) -> bool:
         return self._model.observes_only(op.call, None)
 
-    def _complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
+    def _complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         before = self._frontier
         try:
             passed = self._return(op)
@@ -333,7 +339,9 @@ class _Search(Generic[State]):
             return Undecided(cause=out.cause, at=op.index, configurations=self._explored)
         if self._frontier:
             return None
-        return Stuck(op=op, explained=returned, dead_ends=self._dead_ends(op, before, passed))
+        return SearchCounterexample(
+            op=op, explained=returned, dead_ends=self._dead_ends(op, before, passed)
+        )
 
     # -- invocations
 
@@ -345,7 +353,7 @@ class _Search(Generic[State]):
         self._open[bit] = op
         self._bits[op.index] = bit
         if self._look_ahead is not None:
-            self._look_ahead.invoked(op, bit)
+            self._look_ahead.record_invocation(op, bit)
         if predecessor is not None:
             self._after[bit] = self._bits[predecessor]
         if not self._model.observes_only(op.call, op.outcome):
@@ -389,7 +397,7 @@ class _Search(Generic[State]):
         self._observers &= ~bit
         self._forget_predecessor(bit)
         if self._look_ahead is not None:
-            self._look_ahead.returned(op, bit)
+            self._look_ahead.record_return(op, bit)
         self._frontier = wave.goal
         return wave.passed
 

@@ -14,7 +14,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import ValueModel, answers_in
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import UNTOLD, Failed, Ok, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
@@ -57,20 +57,20 @@ class RegisterWrites:
         ends = (op.completed for op in reversed(certain))
         self._earliest_end = list(accumulate(ends, min))[::-1]
 
-    def seen(self, op: Op) -> Hashable | None:
+    def value_seen(self, op: Op) -> Hashable | None:
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
 
-    def installed(self, op: Op) -> Hashable | None:
+    def value_installed(self, op: Op) -> Hashable | None:
         return self._model.installs(op.call, answer_of(op))
 
     def sources(self, op: Op) -> list[Op]:
         """Return the writes of the value that ``op`` saw, if they began before ``op`` ended."""
-        writes = self._by_value.get(self.seen(op), [])
+        writes = self._by_value.get(self.value_seen(op), [])
         begun = bisect_right(writes, op.completed, key=lambda write: write.invoked)
         return [write for write in writes[:begun] if write is not op and not precedes(op, write)]
 
     def is_initial(self, op: Op) -> bool:
-        return self.seen(op) == self._initial
+        return self.value_seen(op) == self._initial
 
     def overwritten_at(self, write: Op | None) -> Nanos:
         """Return the time by which ``write`` was certainly overwritten, or ``FOREVER``.
@@ -186,14 +186,14 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
     for key, part in history.by_key().items():
         writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
         for op in part.ops:
-            if writes.seen(op) is None:
+            if writes.value_seen(op) is None:
                 continue
             problem = judge(writes, op)
             free += problem == UNJUDGED and observes(op.call, op.outcome)
             if problem:
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
-    return concluded(anomalies, _without({"reads concurrent with a write": free}, history))
+    return conclude(anomalies, _without({"reads concurrent with a write": free}, history))
 
 
 def _first_values(history: History, model: ValueModel) -> dict[str, Hashable]:
@@ -228,7 +228,7 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
         writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
         newest: dict[int, _Newest] = {}
         for op in part.ops:
-            if writes.seen(op) is None:
+            if writes.value_seen(op) is None:
                 continue
             if writes.fresh_until(op) is None:
                 unwritten += observes(op.call, op.outcome)
@@ -243,7 +243,7 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
         "reads with no earlier read to compare against": first,
         "reads of values that nobody wrote": unwritten,
     }
-    return concluded(anomalies, _without(exempt, history))
+    return conclude(anomalies, _without(exempt, history))
 
 
 def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
@@ -251,7 +251,7 @@ def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
 
     If there is none, update ``newest`` with the value that ``op`` saw.
     """
-    value = writes.seen(op)
+    value = writes.value_seen(op)
     sources = writes.sources(op)
     once = len(sources) + writes.is_initial(op) == 1
     if once and value in newest.left:
@@ -261,7 +261,7 @@ def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
         return newest.by
     if newest.present is not None and newest.present != value:
         newest.left.setdefault(newest.present, op)
-    installed = writes.installed(op)
+    installed = writes.value_installed(op)
     if installed is not None:
         newest.left.setdefault(value, op)
     newest.present = value if installed is None else installed

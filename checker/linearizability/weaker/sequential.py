@@ -19,7 +19,7 @@ from hearsay.checker.base import Budget, Inconsistent, Model, State, answers_in,
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
@@ -45,11 +45,11 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     for states_max in dict.fromkeys((min(_STATES_AT_FIRST, budget.states_max), budget.states_max)):
         limited = replace(budget, states_max=states_max)
         if _is_implied(history, model, limited):
-            return concluded((), answers_in(history), f"{counted}, which are even linearizable")
+            return conclude((), answers_in(history), f"{counted}, which are even linearizable")
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()
         if answer:
-            return concluded((), answers_in(history), counted)
+            return conclude((), answers_in(history), counted)
         if answer is not None:
             return _refuted(history, model, initial, budget.for_evidence())
         cause, explored = search.cause, len(search.seen)
@@ -62,7 +62,7 @@ def _refuted(
     evidence = _minimal(history.ops, model, initial, budget)
     again = _Search(evidence.ops, model, initial, budget)
     again.run()
-    return concluded((_anomaly(again, evidence),), answers_in(history))
+    return conclude((_anomaly(again, evidence),), answers_in(history))
 
 
 def _is_implied(history: History, model: Model[State], budget: Budget) -> bool:
@@ -200,7 +200,7 @@ class _Search(Generic[State]):
                     at, moved = after, True
         return at
 
-    def blocked(self) -> list[Op]:
+    def blocked_ops(self) -> list[Op]:
         """Return each unfinished process's next op at the search's farthest point."""
         assert self.farthest is not None, "run() must be called first"
         return [
@@ -246,7 +246,7 @@ def _minimal(
     """Shrink ``ops``, which violate sequential consistency, as far as the budget allows."""
     possible = [op for op in ops if not isinstance(op.outcome, Failed)]
     oracle = _Oracle(possible, model, initial, budget)
-    return Reduction(possible, _sources(possible, model), oracle).halved()
+    return Reduction(possible, _sources(possible, model), oracle).halve()
 
 
 def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
@@ -292,7 +292,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
             *(
                 f"{describe_op(op, clock)} is next in its process,"
                 f" but is impossible in the state {search.state_of(op)}"
-                for op in search.blocked()
+                for op in search.blocked_ops()
             ),
         ),
     )

@@ -160,7 +160,7 @@ class _Region:
         chosen: Int64s = candidates[closes == 1].astype(np.int64)
         return chosen
 
-    def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
+    def layered_edges(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
 
         ``after_write`` lists those kinds. If it has every kind but rw, for example, the cycles are
@@ -226,7 +226,7 @@ class _Hunt:
             if kind is FRACTURED_READ or self._tells_more(kind):
                 self._search(kind, "", self._single, proven=False)
         if self._tells_more(PREFIX_VIOLATION):
-            self._search(PREFIX_VIOLATION, "", region.layered((WR,), ()), proven=True)
+            self._search(PREFIX_VIOLATION, "", region.layered_edges((WR,), ()), proven=True)
         if self._tells_more(G_UPDATE):
             edges = region.of_kinds((WW, WW_INFERRED, WR, RW))
             first = region.within_components(edges, RW)
@@ -258,7 +258,7 @@ class _Hunt:
                     self._single = first
                 return first
             case "G-nonadjacent":
-                return region.layered(depends, extras)
+                return region.layered_edges(depends, extras)
             case _:
                 return region.within_components(region.of_kinds((*depends, RW)), RW)
 

@@ -16,21 +16,21 @@ _SHORTENED_MAX: Final = 100
 """Cycles with more steps than this are not shortened, as that takes quadratic time."""
 
 
-def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
+def simplify_cycles(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
     """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
     A cycle is skipped if it shares a transaction with one already yielded for the same anomaly.
     """
     shown: dict[str, set[int]] = {}
     for cycle in cycles:
-        short = as_told(cycle, columns)
+        short = simplify_cycle(cycle, columns)
         rows = {step.src for step in short.steps}
         if rows.isdisjoint(shown.setdefault(short.name, set())):
             shown[short.name] |= rows
             yield short
 
 
-def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
+def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
     The result still violates every consistency model that the original does. It ends with an rw

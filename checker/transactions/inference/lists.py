@@ -33,7 +33,7 @@ def infer_from_lists(columns: TxnColumns) -> Inferred:
     inference = _Inference(columns)
     inference.order_versions()
     inference.judge_reads()
-    return inference.linked()
+    return inference.link()
 
 
 class _Inference:
@@ -125,7 +125,7 @@ class _Inference:
             self._problem,
         )
 
-    def linked(self) -> Inferred:
+    def link(self) -> Inferred:
         """Build the dependency graph, and return it with everything else that was inferred.
 
         Call ``order_versions`` and ``judge_reads`` first.

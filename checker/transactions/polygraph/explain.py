@@ -17,7 +17,7 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.polygraph.problem import answered_outside
 from hearsay.checker.transactions.words import Words
-from hearsay.histories.quantities import listed
+from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import WRITE
 
 _TOTAL: Final = ("serial", "snapshot")
@@ -143,7 +143,7 @@ class Reasons:
             for pair in list(pairs):
                 one, other = self._against(*pair), self._against(*pair[::-1])
                 if one is not None and other is not None:
-                    return tuple(self._told(pair, one, other))
+                    return tuple(self._proof_lines(pair, one, other))
                 if one is not None:
                     self._conclude(*pair[::-1], one)
                 elif other is not None:
@@ -282,7 +282,9 @@ class Reasons:
                 missed = _Edge((second.writer, self._commit), why, False, rests_on, step)
                 self._add((reader, 0), missed)
 
-    def _told(self, pair: tuple[_Entry, _Entry], one: _Against, other: _Against) -> Iterator[str]:
+    def _proof_lines(
+        self, pair: tuple[_Entry, _Entry], one: _Against, other: _Against
+    ) -> Iterator[str]:
         """Yield the lines of a proof that neither of the two writes in ``pair`` can come first.
 
         ``one`` is the evidence against the order (pair[0], pair[1]), and ``other`` against the
@@ -355,7 +357,7 @@ class Reasons:
         Example: ``T3 read y from T2 and T4 read z from T3, so T4 must see T2's writes``. Here T2 is
         ``second.writer`` and T4 is ``against.reader``. If there is no reader, "so ..." is left out.
         """
-        known = listed(against.way)
+        known = join_names(against.way)
         if against.reader >= 0:
             known += f", so {_name(against.reader)} must see {_name(second.writer)}'s writes"
         return known

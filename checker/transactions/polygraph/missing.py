@@ -23,7 +23,7 @@ from hearsay.checker.transactions.polygraph.part import part_of
 from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.words import Words
-from hearsay.histories.quantities import listed
+from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
@@ -93,7 +93,7 @@ def no_order(
     rows: tuple[int, ...] = ()
     if model in DEMANDS and not lists and txns <= TXNS_MAX:
         refuter = TransactionRefuter(inferred, DEMANDS[model])
-        rows = fewest(refuter.narrowed(budget.deadline), txns, refuter.refutes, budget.deadline)
+        rows = fewest(refuter.narrow(budget.deadline), txns, refuter.refutes, budget.deadline)
     rows = rows or _smallest(range(txns), fails, budget.deadline)
     if model in FORBIDS:
         search = orders_of(part(rows)).cases(model)
@@ -119,7 +119,7 @@ def no_order(
         txns=rows,
         sentence=sentence,
         headline=headline,
-        details=(*words.named(rows, reasons.keys or None), *lines),
+        details=(*words.name_transactions(rows, reasons.keys or None), *lines),
         alternatives=_in_whole(reasons.alternatives, rows),
     )
 
@@ -135,14 +135,14 @@ def _by_cases(kind: str, cases: Sequence[Case], rows: Sequence[int], words: Word
 
     def line(case: Case) -> str:
         order = [f"T{first + 1} wrote before T{second + 1}" for first, second in case.guesses]
-        cycle = listed([phrase(step) for step in case.cycle])
-        return f"If {listed(order)}: {cycle}" if order else cycle
+        cycle = join_names([phrase(step) for step in case.cycle])
+        return f"If {join_names(order)}: {cycle}" if order else cycle
 
     return Finding(
         kind=kind,
         txns=tuple(rows),
         sentence=f"in whichever order the writes took effect, {title_of(kind)}",
-        details=(*words.named(rows[:_PROVEN_MAX]), *dict.fromkeys(map(line, cases))),
+        details=(*words.name_transactions(rows[:_PROVEN_MAX]), *dict.fromkeys(map(line, cases))),
         alternatives=_in_whole(dict.fromkeys(case.cycle for case in cases), rows),
     )
 

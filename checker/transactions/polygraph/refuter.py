@@ -52,7 +52,7 @@ class TransactionRefuter:
         if REALTIME not in demand.without:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
-    def narrowed(self, deadline: Deadline = never) -> range:
+    def narrow(self, deadline: Deadline = never) -> range:
         """Return a range of transactions that together violate the model, or an empty range.
 
         The range is also empty if none was found by the ``deadline``.

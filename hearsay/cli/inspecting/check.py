@@ -37,7 +37,7 @@ from hearsay.cli.words import (
 from hearsay.errors import BadInput, ReportError
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.files import replace_file
-from hearsay.garbage_collection import uncollected
+from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
@@ -46,8 +46,8 @@ from hearsay.histories.formats.times import UNTIMED, unit_note
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.histories.time_units import UNITS
+from hearsay.judging.check_spec import NOTHING_ASKED, CheckOptions, CheckSpec, check_spec_of
 from hearsay.judging.judge import checks_of_journal, judge
-from hearsay.judging.question import NOTHING_ASKED, CheckOptions, Question, question_of
 from hearsay.limits import not_one_of
 from hearsay.runs.verdict_file import encode_verdicts, sentence, word
 from hearsay.wall_clock import deadline_after
@@ -142,22 +142,22 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
     if options.time_unit is not None and options.time_unit not in UNITS:
         raise BadInput(f"--time-unit: {not_one_of(options.time_unit, UNITS)}")
     budget = replace(budget, bytes_max=budget.bytes_max // max(options.asked.jobs, 1))
-    question = question_of(options.asked, opening_of(path))
-    if options.draw is not None and not _is_of_transactions(question):
-        raise BadInput(f"--draw works only for transactions, and {question.name} has none")
-    with uncollected(), waiting(path) as wait:
-        reading = _read(path, options, question, wait.read)
-        history = question.begun(reading.history)
+    spec = check_spec_of(options.asked, opening_of(path))
+    if options.draw is not None and not _is_of_transactions(spec):
+        raise BadInput(f"--draw works only for transactions, and {spec.name} has none")
+    with suspend_collection(), waiting(path) as wait:
+        reading = _read(path, options, spec, wait.read)
+        history = spec.add_initial_state(reading.history)
         wait.judging(len(history.ops))
-        told = replace(budget, explaining=partial(_explaining, wait))
-        verdicts = _verdicts(path, reading, history, question, told)
+        reporting_budget = replace(budget, explaining=partial(_explaining, wait))
+        verdicts = _verdicts(path, reading, history, spec, reporting_budget)
         if options.draw is not None:
-            draw_cycles(question, history, budget, options.draw)
+            draw_cycles(spec, history, budget, options.draw)
     last = []
     if options.report:
         last.append(
             _write_report(
-                path, reading, history, verdicts, judged_by=question.name, command=options.report
+                path, reading, history, verdicts, judged_by=spec.name, command=options.report
             )
         )
     if as_json:
@@ -165,8 +165,8 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         for line in (*(note for note in reading.notes if note != UNTIMED), *last):
             print_error(line)
     else:
-        is_beginning_told = options.asked.initial is not None or _is_written(question, verdicts)
-        remarks = _remarks(verdicts, reading, is_beginning_told=is_beginning_told)
+        is_beginning_given = options.asked.initial is not None or _is_written(spec, verdicts)
+        remarks = _remarks(verdicts, reading, is_beginning_given=is_beginning_given)
         _say(verdicts, history, [*remarks, *last], options.explain)
     return of_verdict(combine(verdicts.values()))
 
@@ -197,8 +197,8 @@ def _write_report(
     return f"report  {report}"
 
 
-def _read(path: Path, options: FileOptions, question: Question, progress: Progress) -> Reading:
-    """Read a file as ``question`` says.  If its calls do not fit, the error suggests options.
+def _read(path: Path, options: FileOptions, spec: CheckSpec, progress: Progress) -> Reading:
+    """Read a file as ``spec`` says.  If its calls do not fit, the error suggests options.
 
     Raises:
         BadInput, HistoryError: See ``check_file``.
@@ -208,10 +208,10 @@ def _read(path: Path, options: FileOptions, question: Question, progress: Progre
         read_history, path, format=options.format, rename=renamed, time_unit=options.time_unit
     )
     try:
-        reading = read(question.form, progress=progress)
+        reading = read(spec.codec, progress=progress)
     except MalformedHistory as error:
         if error.field == "f" and (fitting := options_for(read)):
-            if question.is_default:
+            if spec.is_default:
                 raise BadInput(f"{path}: {_NO_REGISTER}; it fits {fitting}") from error
             raise BadInput(f"{error}; as it is, the file fits {fitting}") from error
         raise
@@ -219,13 +219,13 @@ def _read(path: Path, options: FileOptions, question: Question, progress: Progre
         print_error(f"warning: {path}: {reading.torn}")
     if renamed.unused:
         raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
-    known = question.form.vocabulary
+    known = spec.codec.vocabulary
     for op in reading.history.first_of_each_function():
         if not known.knows(op.call):
             call = shorten(describe_call(op.call), 100, placeholder=" ...")
-            if not question.is_default:
+            if not spec.is_default:
                 raise BadInput(
-                    f"{path}: op {op.index} is {call!r}, but {question.name} knows only {known}"
+                    f"{path}: op {op.index} is {call!r}, but {spec.name} knows only {known}"
                 )
             fit = f"; it fits {fitting}" if (fitting := options_for(read)) else ""
             raise BadInput(f"{path}: op {op.index} is {call!r}, so {_NO_REGISTER}{fit}")
@@ -235,21 +235,19 @@ def _read(path: Path, options: FileOptions, question: Question, progress: Progre
 
 
 def _verdicts(
-    path: Path, reading: Reading, history: History, question: Question, budget: Budget
+    path: Path, reading: Reading, history: History, spec: CheckSpec, budget: Budget
 ) -> dict[str, Verdict]:
     if not reading.history.ops:
         nothing = Inconclusive(Cause.NOTHING_TO_CHECK, f"{path} holds no operations")
-        return {question.checkers[0].name: nothing}
-    if history is not reading.history and (why := _only_initial(reading.history, question)):
-        return {question.checkers[0].name: Inconclusive(Cause.NOTHING_TO_CHECK, why)}
+        return {spec.checkers[0].name: nothing}
+    if history is not reading.history and (why := _only_initial(reading.history, spec)):
+        return {spec.checkers[0].name: Inconclusive(Cause.NOTHING_TO_CHECK, why)}
     checkers = [
         replace(each, timed=reading.timed) if isinstance(each, WeakerChecker) else each
-        for each in question.checkers
+        for each in spec.checkers
     ]
-    verdicts = {
-        each.name: judge(question.from_beginning(each), history, budget) for each in checkers
-    }
-    if question.is_run:
+    verdicts = {each.name: judge(spec.from_beginning(each), history, budget) for each in checkers}
+    if spec.is_run:
         checks = checks_of_journal(reading.events, reading.history, {})
         verdicts |= {name: check() for name, check in checks.items()}
         if isinstance(combine(verdicts.values()), Invalid):
@@ -260,14 +258,14 @@ def _verdicts(
     return {name: leaving_out(verdict, reading.left_out) for name, verdict in verdicts.items()}
 
 
-def _only_initial(history: History, question: Question) -> str:
+def _only_initial(history: History, spec: CheckSpec) -> str:
     """Return a message if nothing can be checked because reads saw only initial values.
 
     Otherwise return "".
     """
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
-    if question.is_initial_unknown and tells_only_beginning(history):
+    if spec.is_initial_unknown and tells_only_beginning(history):
         return (
             "--initial unknown accepts each key's first read, and there is no later read to check"
         )
@@ -294,26 +292,26 @@ def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], exp
 
 
 def _remarks(
-    verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_told: bool
+    verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_given: bool
 ) -> list[str]:
     """Return the notes on how the file was read, and a hint if initial values may be at fault.
 
-    ``is_beginning_told`` is true if the initial values are not in doubt, for example because the
+    ``is_beginning_given`` is true if the initial values are not in doubt, for example because the
     user gave ``--initial``.
     """
     if isinstance(combine(verdicts.values()), Valid):
         return [note for note in reading.notes if note != UNTIMED]  # No event numbers are shown.
-    hint = "" if is_beginning_told else beginning_hint(reading.history)
+    hint = "" if is_beginning_given else beginning_hint(reading.history)
     return [remark for remark in (hint, *reading.notes) if remark]
 
 
-def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
+def _is_written(spec: CheckSpec, verdicts: Mapping[str, Verdict]) -> bool:
     """Return whether this is a history of transactions in which every value read was also written.
 
     Such a history needs no hint to use ``--initial``. A read may come before its write in the file,
     but only because files of transactions are often not in order of time.
     """
-    return _is_of_transactions(question) and not any(
+    return _is_of_transactions(spec) and not any(
         anomaly.kind == "garbage-read"
         for verdict in verdicts.values()
         if isinstance(verdict, Invalid)
@@ -321,11 +319,11 @@ def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
     )
 
 
-def _is_of_transactions(question: Question) -> bool:
-    return any(isinstance(checker, TransactionChecker) for checker in question.checkers)
+def _is_of_transactions(spec: CheckSpec) -> bool:
+    return any(isinstance(checker, TransactionChecker) for checker in spec.checkers)
 
 
-def draw_cycles(question: Question, history: History, budget: Budget, folder: Path) -> None:
+def draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path) -> None:
     """Write an SVG picture of each dependency cycle into ``folder``.
 
     Raises:
@@ -333,7 +331,7 @@ def draw_cycles(question: Question, history: History, budget: Budget, folder: Pa
     """
     from hearsay.checker.transactions.drawing import draw
 
-    (checker,) = (each for each in question.checkers if isinstance(each, TransactionChecker))
+    (checker,) = (each for each in spec.checkers if isinstance(each, TransactionChecker))
     judgement = checker.judgement(history, budget)
     cycles = [
         (finding.kind, picture)

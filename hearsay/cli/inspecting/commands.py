@@ -80,7 +80,7 @@ def check(
 ) -> None:
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from hearsay.cli.inspecting.check import FileOptions, check_target
-    from hearsay.judging.question import CheckOptions, renamed_by
+    from hearsay.judging.check_spec import CheckOptions, renamed_by
 
     explains = context.info_name == "explain"
     options = FileOptions(

@@ -21,7 +21,7 @@ from hearsay.export.table import write_csv, write_parquet
 from hearsay.files import writing
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.exported import export
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
 from hearsay.limits import not_one_of
 from hearsay.report.from_run import communication
@@ -90,12 +90,14 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
         )
     if inexact:
         print_error(
-            f"note: Jepsen's fields cannot hold all of {counted(inexact, 'operation')}, such as a"
+            f"note: Jepsen's fields cannot hold all of {format_count(inexact, 'operation')},"
+            " such as a"
             f" read of an absent key, or the value that a failed cas found; the rest {fate}"
         )
     if moved := sum(op.left_by is not None for op in source.history.ops):
         print_error(
-            f"note: the export gives {counted(moved, 'call')} of unknown outcome a new process,"
+            f"note: the export gives {format_count(moved, 'call')}"
+            " of unknown outcome a new process,"
             " and so loses what the same client had done before"
         )
     if source.traces:

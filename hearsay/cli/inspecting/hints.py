@@ -16,15 +16,15 @@ from typing import Final, Self
 from hearsay.histories.beginning import first_seen
 from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
 from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.codec import Codec, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import Reading as Exchanged
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.form import Form, Unreadable, Vocabulary
-from hearsay.histories.formats.form import Reading as Exchanged
 from hearsay.histories.formats.operations import assemble
 from hearsay.histories.formats.read import Reading
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import identity
-from hearsay.judging.question import CheckOptions, question_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 
 _ENTRIES_MAX: Final = 20_000
 """Suggestions are tried on at most this many entries, from the beginning of a file."""
@@ -125,7 +125,7 @@ class _Survey:
         return ()
 
 
-def options_for(read: Callable[[Form], Reading]) -> str:
+def options_for(read: Callable[[Codec], Reading]) -> str:
     """Return the options that suit a file, such as "--workload bank"; "" if none are known.
 
     ``read`` reads the file in the form that it is given.
@@ -141,17 +141,17 @@ def options_for(read: Callable[[Form], Reading]) -> str:
 def _fitting(reading: Reading, entries: Sequence[HistoryEntry]) -> Iterator[_Kind]:
     """Yield the kinds that fit a file.  Our own formats have no entries, and need no form."""
     for kind in _KINDS:
-        form, history = question_of(kind.asked).form, reading.history
+        codec, history = check_spec_of(kind.asked).codec, reading.history
         if entries:
             try:
-                history = assemble(entries, form, in_order=False).history
+                history = assemble(entries, codec, in_order=False).history
             except Unreadable:
                 continue
         firsts = history.first_of_each_function()
         names = {entry.f for entry in entries} or {functions_of(op.call)[0] for op in firsts}
         if (
             firsts
-            and all(form.vocabulary.knows(op.call) for op in firsts)
+            and all(codec.vocabulary.knows(op.call) for op in firsts)
             and kind.shows(_Shown(reading.format, frozenset(names), history))
         ):
             yield kind

@@ -25,7 +25,7 @@ from hearsay.histories.notation import (
     event_number,
 )
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.limits import not_one_of, require_known
 from hearsay.report.wording import visible
 
@@ -100,7 +100,11 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     console = Terminal()
     if shown:
         console.print(_table(shown, frozenset() if part is None else part.ops))
-    said = counted(len(shown), "operation") if shown or not history.ops else "No operation matches."
+    said = (
+        format_count(len(shown), "operation")
+        if shown or not history.ops
+        else "No operation matches."
+    )
     console.print(said + (f", {left_out:,} more" if left_out else ""))
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")

@@ -21,7 +21,7 @@ from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.limits import not_one_of, require_known
 from hearsay.runs.log import SOURCES, LogLine, RunLog, read_run_log
 from hearsay.runs.store import RunStore
@@ -84,7 +84,7 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
         console.print("No line matches.")
     for path, count in log.untimed.items():
         console.print(
-            f"(left out: {counted(count, 'line')} of {path} with no timestamp)", style="dim"
+            f"(left out: {format_count(count, 'line')} of {path} with no timestamp)", style="dim"
         )
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")

@@ -20,7 +20,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.cli.words import COLOURS
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.limits import not_a_bug, not_one_of, require_known
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
@@ -197,20 +197,23 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
         spared = Counter(run.verdict for run in index.search(which))
     freed = sum(run.size for run in deleted)
     print(
-        f"Deleted {counted(len(deleted), 'run')} ({_room(freed)}); "
-        f"{counted(left, 'run')} ({_room(size)}) remain."
+        f"Deleted {format_count(len(deleted), 'run')} ({_room(freed)}); "
+        f"{format_count(left, 'run')} ({_room(size)}) remain."
     )
     for verdict in ("inconclusive", "invalid"):
         if spared[verdict] and which.verdict is None:
             print(
-                f"Kept {counted(spared[verdict], f'{verdict} run')}. To delete such runs, add"
+                f"Kept {format_count(spared[verdict], f'{verdict} run')}. To delete such runs, add"
                 f" --keep 0 --verdict {verdict}."
             )
     if spared[UNREADABLE]:
-        print(f"Kept {counted(spared[UNREADABLE], 'folder')} that Hearsay cannot read as runs.")
+        print(
+            f"Kept {format_count(spared[UNREADABLE], 'folder')} that Hearsay cannot read as runs."
+        )
     if spared[NOT_JUDGED]:
         print(
-            f"Kept {counted(spared[NOT_JUDGED], 'run')} without a verdict. Such runs may still be"
+            f"Kept {format_count(spared[NOT_JUDGED], 'run')} without"
+            " a verdict. Such runs may still be"
             " running, so --prune deletes them only after a day without changes."
         )
     return ExitCode.VALID

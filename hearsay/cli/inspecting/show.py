@@ -28,7 +28,7 @@ from hearsay.histories.history import FaultWindow
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.shortfalls import shortfalls
-from hearsay.lab.cli.planted_bug import styled
+from hearsay.lab.cli.planted_bug import style_verdict
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
 from hearsay.wall_clock import deadline_after
@@ -49,7 +49,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
                 {
                     "run": str(run.path),
                     "command": record.command,
-                    "seed": record.config.seed,
+                    "seed": record.options.seed,
                     "verdict": None if verdict is None else word(verdict),
                     "sentence": None if verdict is None else sentence(verdict),
                     "warnings": warnings,
@@ -68,7 +68,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     if verdict is None:
         console.print("Not judged yet.", style="yellow")
     else:
-        said, style = styled(verdict, sentence(verdict), record.config.bug)
+        said, style = style_verdict(verdict, sentence(verdict), record.options.bug)
         console.print(said, style=style)
     for warning in warnings:
         console.print(f"warning: {warning}", style="yellow")

@@ -10,13 +10,13 @@ from hearsay.cli.inspecting.target import history_file
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.any import AnyForm
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.any import AnyCodec
 from hearsay.histories.formats.read import opening_of, read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.judging.question import NOTHING_ASKED, question_of
+from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.traces import read_traces
 
@@ -35,14 +35,14 @@ class LoadedHistory:
     traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
 
-def form_of(opened: Opened | None) -> Form:
+def form_of(opened: Opened | None) -> Codec:
     """Return the form of a run's workload; without a run that we know, one that guesses."""
     if opened is None or not opened.workload:
-        return AnyForm()
+        return AnyCodec()
     try:
-        return question_of(NOTHING_ASKED, opened).form
+        return check_spec_of(NOTHING_ASKED, opened).codec
     except BadInput:
-        return AnyForm()
+        return AnyCodec()
 
 
 def read_source(target: str, store: Path, *, with_traces: bool = False) -> LoadedHistory:

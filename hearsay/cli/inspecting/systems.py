@@ -13,7 +13,7 @@ from hearsay.cli.inspecting.catalogues import print_columns
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
-from hearsay.systems.file import bundled
+from hearsay.systems.file import bundled_systems
 from hearsay.systems.user_code import BUNDLED
 
 
@@ -49,9 +49,9 @@ def about(name: str) -> About:
     Raises:
         BadInput: No system has that name.
     """
-    if name not in bundled():
-        raise BadInput(not_one_of(name, bundled()))
-    tree = ast.parse(bundled()[name].read_text(encoding="utf-8"))
+    if name not in bundled_systems():
+        raise BadInput(not_one_of(name, bundled_systems()))
+    tree = ast.parse(bundled_systems()[name].read_text(encoding="utf-8"))
     options = {
         line.target.id: _values(line.annotation, line.value)
         for kind in tree.body
@@ -77,7 +77,7 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     Raises:
         BadInput: No system has that name.
     """
-    known = [about(each) for each in ([name] if name else bundled())]
+    known = [about(each) for each in ([name] if name else bundled_systems())]
     if as_json:
         print(json.dumps([asdict(one) for one in known], indent=2))
     elif name is None:
@@ -102,14 +102,14 @@ def copy_system(name: str | None, to: Path) -> ExitCode:
         BadInput: No system has that name, or there is such a file already.
     """
     if name is None:
-        raise BadInput(f"--copy: name the system to copy: {', '.join(bundled())}")
-    if name not in bundled():
-        raise BadInput(not_one_of(name, bundled()))
-    return _write(bundled()[name], to)
+        raise BadInput(f"--copy: name the system to copy: {', '.join(bundled_systems())}")
+    if name not in bundled_systems():
+        raise BadInput(not_one_of(name, bundled_systems()))
+    return _write(bundled_systems()[name], to)
 
 
 def write_start(to: Path) -> ExitCode:
-    """Write a template for a user's own system to the file ``to``.
+    """Write a template for a user's system to the file ``to``.
 
     Raises:
         BadInput: There is such a file already.

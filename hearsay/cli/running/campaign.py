@@ -44,7 +44,7 @@ from hearsay.cli.terminal import Terminal, screen_width
 from hearsay.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.operating_system import cores
 from hearsay.wall_clock import utc_now
 from hearsay.web.campaign_page import page, sentence
@@ -101,7 +101,7 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
         swept = sweep(store, directory.name, conductor.findings)
         summary = _conclude(directory, record, conductor, ending)
     if swept:
-        console.print(f"deleted {counted(swept, 'incomplete run')}", style="dim")
+        console.print(f"deleted {format_count(swept, 'incomplete run')}", style="dim")
     warn_if_large(store, console)
     _say(console, summary, directory)
     return ExitCode(summary.exit_code)
@@ -179,7 +179,7 @@ class _Screen:
         self._counts.update(ran.verdict for ran in before.values())
         goes_on = f", {len(before):,} of them made before the interruption" if before else ""
         self._console.print(
-            f"campaign {directory.name}: {counted(len(self._tasks), 'run')}{goes_on}"
+            f"campaign {directory.name}: {format_count(len(self._tasks), 'run')}{goes_on}"
         )
 
     def __enter__(self) -> Self:
@@ -217,7 +217,7 @@ class _Screen:
         if self._console.is_terminal or not isinstance(record, Ran):
             return
         if done % max(1, total // 10) == 0:
-            self._console.print(f"{done:,} of {counted(total, 'run')}: {said}", style="dim")
+            self._console.print(f"{done:,} of {format_count(total, 'run')}: {said}", style="dim")
 
     def _say_failure(self, ran: Ran) -> None:
         failing = self._counts.total() - self._counts["valid"] - self._counts[UNHARMED]
@@ -235,7 +235,7 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
     counts = ", ".join(f"{count:,} {name}" for name, count in summary.counts.items() if count)
     style = f"bold {COLOURS.get(summary.verdict, 'magenta')}"
     last = [
-        (f"{summary.done:,} of {counted(summary.tasks, 'run')}: {counts or 'none'}", ""),
+        (f"{summary.done:,} of {format_count(summary.tasks, 'run')}: {counts or 'none'}", ""),
         (f"{summary.verdict.capitalize()}: {sentence(summary)}", style),
         *([] if summary.ending is Ending.COMPLETE else [(summary.ending.value, "yellow")]),
         (f"page    {directory.page}", ""),
@@ -243,7 +243,7 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
     groups = [_group_lines(group) for group in summary.groups]
     if console.is_terminal:
         width = screen_width(console)
-        groups = fitted(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
+        groups = fit_groups(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
     for title, *lines in groups:
         console.print(title, style="bold")
         for line in lines:
@@ -258,11 +258,11 @@ def _group_lines(group: FailureGroup) -> list[str]:
     if group.run_again:
         again = f"; {group.failed_again} of {group.run_again} repeated runs failed in the same way"
     first = group.members[0]
-    told = (first.sentence, *group.story, f"repeat  {first.command}")
-    return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in told)]
+    sentences = (first.sentence, *group.story, f"repeat  {first.command}")
+    return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in sentences)]
 
 
-def fitted(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
+def fit_groups(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
     """Cut ``groups`` (from ``_group_lines``) to fit in ``rows_max`` terminal rows.
 
     First drop the lines that describe each group's shrunk run, then drop whole groups from the end.

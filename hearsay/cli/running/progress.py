@@ -37,10 +37,10 @@ class StatusLine:
     Each fault and each death of a node is printed as it happens, and stays on the screen.
     """
 
-    def __init__(self, console: Console, config: RunOptions, now: Callable[[], Nanos]) -> None:
+    def __init__(self, console: Console, options: RunOptions, now: Callable[[], Nanos]) -> None:
         """Set up the display without starting it; ``now`` returns the time of the run."""
         self._console = console
-        self._config = config
+        self._options = options
         self._now = now
         self._ok = self._failed = self._unknown = 0
         self._phase: Phase | None = None
@@ -61,7 +61,7 @@ class StatusLine:
     def __exit__(self, *_: object) -> None:
         self._live.stop()
 
-    def entered(self, phase: Phase, over: Nanos) -> None:
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
         self._phase, self._phase_over = phase, over
         if not self._console.is_terminal:
             self._say(self._now(), self._doing())
@@ -111,7 +111,7 @@ class StatusLine:
         faults = ", ".join(self._faults.values()) if self._phase is Phase.MAIN else ""
         line = Table.grid(padding=(0, 1))
         line.add_row(
-            ProgressBar(total=self._config.time_s, completed=seconds, width=24),
+            ProgressBar(total=self._options.time_s, completed=seconds, width=24),
             f"{seconds:5.1f} s",
             Text(f"{self._ok:,} ok", style="green"),
             Text(f"{self._failed:,} failed", style="blue"),

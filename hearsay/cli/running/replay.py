@@ -35,8 +35,8 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
     first = runs.find(name)
     record = first.read_record()
     if record.world is None and not simulated:
-        schedule = fitting_schedule(first, record.config)
-        return run_one(record.config, schedule, runs, arguments, console).code
+        schedule = fitting_schedule(first, record.options)
+        return run_one(record.options, schedule, runs, arguments, console).code
     if record.world is None:
         command = shlex.join(("hearsay", "replay", first.path.name, "--simulated"))
         plan = plan_from_live_run(first, record)
@@ -65,7 +65,7 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
 def _simulated(
     plan: Plan, runs: RunStore, command: str, arguments: tuple[str, ...], console: Console
 ) -> tuple[ExitCode, RunDirectory]:
-    record = record_of(plan.config, command, arguments, 0, world=plan.world, script=plan.script)
+    record = record_of(plan.options, command, arguments, 0, world=plan.world, script=plan.script)
     run = write_run(runs, record, simulate(plan))
     analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
     return conclude(runs, run, analysis, console), run

@@ -71,10 +71,10 @@ def make_runs(
     report: Path | None = None
     try:
         for _ in range(repeat):
-            config = explorer.next_run()
+            options = explorer.next_run()
             made = run_one(
-                config,
-                plan_faults(config),
+                options,
+                plan_faults(options),
                 RunStore(store),
                 arguments,
                 console,
@@ -124,7 +124,7 @@ class MadeRun:
 
 
 def run_one(
-    config: RunOptions,
+    options: RunOptions,
     schedule: Schedule,
     store: RunStore,
     arguments: tuple[str, ...],
@@ -139,16 +139,16 @@ def run_one(
     If ``quiet``, print only the result.  ``explorer``, if given, is shown the finished run, so that
     it can choose the next seed.
     """
-    system, config = prepare(config, schedule)
+    system, options = prepare(options, schedule)
     clock, meanwhile = RunClock(), Terminal(quiet=True) if quiet else console
-    run = store.create(record_of(config, config.command(), arguments, clock.began_at))
-    meanwhile.print(f"seed {config.seed}, run {run.path}")
+    run = store.create(record_of(options, options.command(), arguments, clock.began_at))
+    meanwhile.print(f"seed {options.seed}, run {run.path}")
     has_failed = False
     try:
-        with StatusLine(meanwhile, config, clock.now) as progress:
+        with StatusLine(meanwhile, options, clock.now) as progress:
             incomplete = asyncio.run(
                 run_live(
-                    config,
+                    options,
                     run,
                     schedule,
                     clock,

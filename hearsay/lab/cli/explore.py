@@ -16,10 +16,15 @@ from hearsay.cli.terminal import Terminal
 from hearsay.cli.words import COLOURS
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
-from hearsay.histories.quantities import counted
-from hearsay.lab.cli.planted_bug import styled
-from hearsay.lab.exploration.exhaustive.conversation import Conversation
-from hearsay.lab.exploration.exhaustive.schedule import Stage, parsed, told, written
+from hearsay.histories.quantities import format_count
+from hearsay.lab.cli.planted_bug import style_verdict
+from hearsay.lab.exploration.exhaustive.macro_step import MacroStep
+from hearsay.lab.exploration.exhaustive.schedule import (
+    Stage,
+    describe_step,
+    format_schedule,
+    parse_schedule,
+)
 from hearsay.lab.exploration.exhaustive.search import Explored, Scope, Search
 from hearsay.limits import not_a_bug
 from hearsay.runs.verdict_file import sentence
@@ -60,7 +65,7 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
     """Run the exhaustive search or replay one schedule; print the result, return the exit code."""
     console, scope = Terminal(), chosen.scope()
     if chosen.replay is not None:
-        broken = _follow(console, scope, parsed(chosen.replay, scope.nodes))
+        broken = _follow(console, scope, parse_schedule(chosen.replay, scope.nodes))
         said = f"Invalid: {', '.join(broken)}" if broken else "This schedule breaks no rule."
         console.print(said, style=f"bold {COLOURS['invalid' if broken else 'valid']}")
         return ExitCode.INVALID if broken else ExitCode.VALID
@@ -69,7 +74,7 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
         _say_broken(console, scope, explored)
         return ExitCode.INVALID
     verdict = _verdict(explored, is_full=explored.states >= chosen.states)
-    said, style = styled(verdict, sentence(verdict), chosen.bug)
+    said, style = style_verdict(verdict, sentence(verdict), chosen.bug)
     console.print(said, style=style)
     return of_verdict(verdict)
 
@@ -77,13 +82,14 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
 def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored:
     """Run the search, printing progress at each depth; on Ctrl-C, return the result so far."""
     is_late = deadline_after(chosen.time)
-    latest = Explored(states=1, conversations=0, steps=0)
+    latest = Explored(states=1, macro_steps=0, steps=0)
 
     def tell(explored: Explored) -> None:
         nonlocal latest
         latest = explored
         console.print(
-            f"  {counted(explored.steps, 'step')}: {counted(explored.states, 'state')}", style="dim"
+            f"  {format_count(explored.steps, 'step')}: {format_count(explored.states, 'state')}",
+            style="dim",
         )
 
     console.print(
@@ -102,7 +108,7 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
 
     ``is_full`` says whether the search reached its limit of states.
     """
-    seen = f"{explored.states:,} states, {explored.conversations:,} different message exchanges"
+    seen = f"{explored.states:,} states, {explored.macro_steps:,} different message exchanges"
     if explored.complete:
         note = f"complete search: {seen}; all states reached within {explored.steps} steps"
         return Valid(Observations(used=explored.states, what="states"), note)
@@ -121,14 +127,14 @@ def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
         console.print(f"The trace and history checkers confirm the violation: {', '.join(broken)}")
     words = ["hearsay", "explore", "--nodes", str(scope.nodes)]
     words += [] if scope.mutant is None else ["--bug", scope.mutant.name]
-    console.print(f"again   {shlex.join([*words, '--replay', written(explored.schedule)])}")
+    console.print(f"again   {shlex.join([*words, '--replay', format_schedule(explored.schedule)])}")
 
 
-def _follow(console: Console, scope: Scope, schedule: Sequence[Conversation]) -> tuple[str, ...]:
+def _follow(console: Console, scope: Scope, schedule: Sequence[MacroStep]) -> tuple[str, ...]:
     """Replay ``schedule``, printing each step; return the rules that it breaks."""
     stage = Stage(scope.nodes, None if scope.mutant is None else scope.mutant.name)
     for number, step in enumerate(schedule, 1):
-        console.print(f"{number}. {told(step)}", style="bold")
+        console.print(f"{number}. {describe_step(step)}", style="bold")
         for line in stage.play(step):
             console.print(f"   {line}")
     return stage.judge()

@@ -15,11 +15,11 @@ from hearsay.exit_codes import ExitCode, worst
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, judge, show
 from hearsay.lab.exploration.explorers import Trial
-from hearsay.lab.simulated.run import Plan, branched, read_plan, simulate
+from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.workers import Crew
+from hearsay.workers import Pool
 
 SEEDS: Final = "0..99"
 """The default of ``--then``: the seeds of the continuations ("futures") to try."""
@@ -48,10 +48,10 @@ def try_futures(
     except BadInput as error:
         raise BadInput(f"--then: {error}") from error
     command = ("hearsay", "replay", run.path.name, "--until", str(until_s), "--then")
-    trials = (Trial(seed, branched(plan, round(until_s * 1e9), seed)) for seed in seeds)
+    trials = (Trial(seed, branch(plan, round(until_s * 1e9), seed)) for seed in seeds)
     jobs = min(jobs or cores(), len(seeds))
-    with interrupted_once(), Crew(partial(_judge, command, store, arguments), jobs) as crew:
-        results = _in_order(crew.spread(trials), seeds)
+    with interrupted_once(), Pool(partial(_judge, command, store, arguments), jobs) as pool:
+        results = _in_order(pool.spread(trials), seeds)
         interrupted = show(console, results, len(seeds), tally)
     console.print(_summary(until_s, tally), style="bold")
     if interrupted:

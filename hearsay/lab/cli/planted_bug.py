@@ -18,7 +18,7 @@ def list_bugs(console: Console) -> ExitCode:
     return ExitCode.VALID
 
 
-def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
+def style_verdict(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
     """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
 
     A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
@@ -35,7 +35,7 @@ def unseen(bug: str, where: str = "this run") -> str:
     ``where`` names the runs that missed it, such as "any of these runs".
     """
     mutant = CATALOGUE[bug]
-    needs = mutant.told("Needs") or ", ".join(need.value for need in mutant.needs)
+    needs = mutant.docstring_part("Needs") or ", ".join(need.value for need in mutant.needs)
     nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""
     return (
         f"The planted bug {bug} was not detected in {where}. It needs {needs or 'luck'}{nodes};"

@@ -17,7 +17,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.files import writing
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
@@ -79,7 +79,8 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
         console.print(f"{outcome} before anything was shrunk", style="yellow")
         return ExitCode.INCONCLUSIVE
     console.print(
-        f"{outcome} after {counted(shrinking.runs, 'run')}: {_size(shrinking.best)}", style="bold"
+        f"{outcome} after {format_count(shrinking.runs, 'run')}: {_size(shrinking.best)}",
+        style="bold",
     )
     regression = regression_of(shrinking.best, shrinking.failure)
     for line in regression.story:
@@ -87,7 +88,7 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     words = ["hearsay", "shrink", first.path.name]
     words += [] if chosen.anomaly is None else ["--anomaly", chosen.anomaly]
     record = record_of(
-        regression.config,
+        regression.options,
         shlex.join(words),
         arguments,
         0,
@@ -160,7 +161,7 @@ def _show(status: Status, now: Shrinking) -> None:
 
 
 def _size(plan: Plan) -> str:
-    return f"{counted(steps_of(plan), 'step')}, {counted(plan.config.nodes, 'node')}"
+    return f"{format_count(steps_of(plan), 'step')}, {format_count(plan.options.nodes, 'node')}"
 
 
 def _store(

@@ -22,7 +22,7 @@ from rich.progress import (
 )
 
 from hearsay.checker.anomalies import headline_of
-from hearsay.checker.reasons import Reason, grouped, reasons_of
+from hearsay.checker.reasons import Reason, group_reasons, reasons_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
@@ -40,22 +40,22 @@ from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.cluster.event import Completed, FaultBegan
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.histories.quantities import counted
-from hearsay.judged_run import judged_simulated
+from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.planted_bug import unseen
 from hearsay.lab.exploration.explorers import Trial, explore, explorer_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
+from hearsay.run_and_judge import run_and_judge_simulated
 from hearsay.runs.options import GivenOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
 from hearsay.wall_clock import RunClock
-from hearsay.workers import Crew
+from hearsay.workers import Pool
 
 CHECK_SECONDS: Final = 60.0
-TOLD_FROM: Final = 1_000
+ANNOUNCED_FROM: Final = 1_000
 """If there are at least this many seeds, progress is printed even to a file or a pipe."""
 
 
@@ -148,11 +148,11 @@ class SeedTotals:
         self.verdicts[judged.verdict] += 1
         self.faults.update(judged.faults)
         self.findings.update([judged.finding] if judged.finding else [])
-        self.reasons = grouped((*self.reasons, *judged.reasons))
+        self.reasons = group_reasons((*self.reasons, *judged.reasons))
         for state in judged.states:
             self.first[state] = min(judged.seed, self.first.get(state, judged.seed))
 
-    def counted(self) -> str:
+    def format_counts(self) -> str:
         """Return the number of seeds for each verdict, as text."""
         return ", ".join(f"{number:,} {verdict}" for verdict, number in self.verdicts.items())
 
@@ -177,14 +177,14 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
     clock, tally = RunClock(), SeedTotals()
     explorer = explorer_kind(partial(draw_plan, given=chosen.given))
     with interrupted_once():
-        with Crew(partial(_judge, chosen, store, arguments), jobs) as crew:
+        with Pool(partial(_judge, chosen, store, arguments), jobs) as pool:
 
             def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, JudgedSeed]]:
                 """Run each seed's plan in a worker process, until ``failures_max`` have failed.
 
                 Runs under way are still finished, so that none is left half written.
                 """
-                return crew.spread(takewhile(lambda _: tally.failing < chosen.failures_max, trials))
+                return pool.spread(takewhile(lambda _: tally.failing < chosen.failures_max, trials))
 
             results = explore(explorer, seeds, run, lambda judged: judged.states)
             interrupted = show(console, results, len(seeds), tally)
@@ -225,7 +225,7 @@ def judge(
 ) -> JudgedSeed:
     """Simulate and judge the plan of one seed, in a worker process; ``command`` repeats the run."""
     simulated = simulate(trial.plan)
-    judged = judged_simulated(
+    judged = run_and_judge_simulated(
         RunStore(store),
         simulated,
         command,
@@ -264,7 +264,7 @@ def show(
     """Add the results to ``tally``, print failing seeds, and return whether Ctrl-C was pressed.
 
     A terminal gets a progress bar.  Other output gets a line after each tenth of the seeds, if
-    there are at least ``TOLD_FROM`` seeds.
+    there are at least ``ANNOUNCED_FROM`` seeds.
     """
     bar = Progress(
         TextColumn("{task.description}", markup=False),
@@ -275,7 +275,7 @@ def show(
         transient=True,
         disable=not console.is_terminal,
     )
-    tenth = 0 if console.is_terminal or total < TOLD_FROM else total // 10
+    tenth = 0 if console.is_terminal or total < ANNOUNCED_FROM else total // 10
     with bar, suppress(KeyboardInterrupt):
         task = bar.add_task("seeds", total=total)
         for _, judged in results:
@@ -284,7 +284,7 @@ def show(
                 _say_failure(console, judged)
             bar.update(task, advance=1, description=f"seeds, {tally.failing} failing")
             if tenth and len(tally.seeds) % tenth == 0:
-                console.print(f"{len(tally.seeds):,} of {total:,} seeds: {tally.counted()}")
+                console.print(f"{len(tally.seeds):,} of {total:,} seeds: {tally.format_counts()}")
         return False
     return True
 
@@ -300,7 +300,7 @@ def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
     assert judged.run is not None, "invalid runs are always stored"
     run, width = RunDirectory(Path(judged.run)), screen_width(console)
     verdicts, history = read_verdicts(run.verdict), history_of(read_journal(run.journal))
-    which = f"{tally.verdicts['invalid']:,} of {counted(len(tally.seeds), 'seed')} invalid"
+    which = f"{tally.verdicts['invalid']:,} of {format_count(len(tally.seeds), 'seed')} invalid"
     said = in_rows(f"{which}; the first is seed {judged.seed}: {judged.sentence}", 4, width)
     last = [f"report  {run.report}", f"repeat  {judged.command}"]
     left, others = SCREEN_ROWS - rows_of([said, *last], width), f"hearsay explain {run.path}"
@@ -312,7 +312,8 @@ def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
 def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
     seconds = clock.now() / 1e9
     console.print(
-        f"{counted(len(tally.seeds), 'seed')}: {tally.counted() or 'none judged'}", style="bold"
+        f"{format_count(len(tally.seeds), 'seed')}: {tally.format_counts() or 'none judged'}",
+        style="bold",
     )
     console.print(
         f"{tally.steps:,} events, {tally.ops:,} operations, {tally.virtual_ns / 1e9:,.0f} virtual"
@@ -326,5 +327,5 @@ def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
         last, new = tally.discoveries()
         console.print(
             f"{len(tally.first):,} abstract states were visited; the last"
-            f" {counted(last, 'seed')} found {new:,} new ones"
+            f" {format_count(last, 'seed')} found {new:,} new ones"
         )

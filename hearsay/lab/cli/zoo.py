@@ -18,7 +18,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.files import writing
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.shrink import judging
 from hearsay.lab.cli.zoo_live import hunt_live
 from hearsay.lab.exploration.bug_hunt import (
@@ -29,12 +29,12 @@ from hearsay.lab.exploration.bug_hunt import (
     hunt,
     rows_of,
 )
-from hearsay.lab.exploration.directed import judged
+from hearsay.lab.exploration.directed import judge_schedule
 from hearsay.lab.exploration.explorers import PrioritySearch, explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
     read_steps,
-    shrunk,
+    shrink_to_regression,
     write_regression,
 )
 from hearsay.limits import not_a_bug
@@ -118,7 +118,7 @@ def _follow(bug: str) -> bool:
         schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
     except OSError as error:
         raise EnvironmentFailure(f"{TRANSCRIPTS / bug}.txt: {error.strerror}") from error
-    return judged(schedule) == (CATALOGUE[bug].revealed_by, ())
+    return judge_schedule(schedule) == (CATALOGUE[bug].revealed_by, ())
 
 
 def _spread(
@@ -160,7 +160,7 @@ def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     steps = stored.steps if stored is not None and stored.fails() else None
     for one in row.hunts:
         if one.plan is not None and (steps is None or steps > STEPS_WANTED):
-            made = shrunk(one.plan, judging, spent_after(chosen.shrink_seconds))
+            made = shrink_to_regression(one.plan, judging, spent_after(chosen.shrink_seconds))
             if made is not None and (steps is None or made.steps < steps):
                 write_regression(path, made)
                 steps = made.steps
@@ -199,7 +199,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
     caught = sum(row.caught * 2 >= len(row.hunts) for row in bugs)
     if bugs:
         console.print(
-            f"random search caught {caught} of {counted(len(bugs), 'bug')};"
+            f"random search caught {caught} of {format_count(len(bugs), 'bug')};"
             f" directed schedules caught {sum(directed.values())}",
             style="bold",
         )
@@ -207,7 +207,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
         if row.bug == CORRECT:
             runs = sum(one.runs for one in row.hunts)
             quiet = f"FALSE ALARM ({'; '.join(row.found)})" if row.caught else "no false alarm"
-            console.print(f"{counted(runs, 'run')} without a deliberate bug: {quiet}")
+            console.print(f"{format_count(runs, 'run')} without a deliberate bug: {quiet}")
         elif row.disappoints:
             console.print(
                 f"{row.bug} was missed, although random search usually finds it", style="red"

@@ -13,9 +13,9 @@ from hearsay.cli.running.run import run_one
 from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.lab.exploration.bug_hunt import CORRECT, anomalies
-from hearsay.lab.exploration.live_bug_hunt import live_config, why_not_live
+from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
 from hearsay.lab.exploration.live_explorers import LiveExplorer, live_explorer
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import read_verdicts
@@ -52,7 +52,8 @@ def hunt_live(
     missed = [r for r in rows if r.bug != CORRECT and r.why_not is None and not r.found]
     hunted = [r for r in rows if r.bug != CORRECT and r.why_not is None]
     console.print(
-        f"caught {len(hunted) - len(missed)} of {counted(len(hunted), 'bug')} that live clusters"
+        f"caught {len(hunted) - len(missed)} of {format_count(len(hunted), 'bug')}"
+        " that live clusters"
         " can show",
         style="bold",
     )
@@ -65,7 +66,7 @@ def _hunted(bug: str, runs_max: int, store: Path, explore: str) -> LiveRow:
     if why_not is not None:
         return LiveRow(bug=bug, why_not=why_not)
     return hunt_with(
-        live_explorer(explore, live_config(mutant, 0, RUN_SECONDS)), bug, runs_max, store
+        live_explorer(explore, options_of_live_run(mutant, 0, RUN_SECONDS)), bug, runs_max, store
     )
 
 
@@ -73,8 +74,8 @@ def hunt_with(explorer: LiveExplorer, bug: str, runs_max: int, store: Path) -> L
     """Make the live runs that ``explorer`` chooses, at most ``runs_max``, until one fails."""
     runs, arguments, quiet = RunStore(store), ("zoo", "--live"), Terminal(quiet=True)
     for number in range(1, runs_max + 1):
-        config = explorer.next_run()
-        made = run_one(config, plan_faults(config), runs, arguments, quiet, explorer=explorer)
+        options = explorer.next_run()
+        made = run_one(options, plan_faults(options), runs, arguments, quiet, explorer=explorer)
         if made.is_cut_short:
             raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
         if found := anomalies(read_verdicts(made.run.verdict)):
@@ -86,7 +87,7 @@ def _said(row: LiveRow) -> str:
     if row.why_not is not None:
         return f"simulated only: {row.why_not}"
     if not row.found:
-        return f"not caught in {counted(row.runs, 'run')}"
+        return f"not caught in {format_count(row.runs, 'run')}"
     return f"{'; '.join(row.found)} (run {row.runs})"
 
 

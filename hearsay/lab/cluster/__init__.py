@@ -1,1 +1,1 @@
-"""Run our own cluster: real processes, their clients, and the faults injected into them."""
+"""Run the built-in cluster: real processes, their clients, and the faults injected into them."""

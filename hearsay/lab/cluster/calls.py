@@ -40,7 +40,7 @@ class ExchangeCalls:
     def join_replies(self, calls: Sequence[InnerCall]) -> bytes:
         return wire.Answers(answers=[call.content for call in calls]).SerializeToString()
 
-    def renumbered(self, request: InnerCall, number: int) -> InnerCall:
+    def renumber(self, request: InnerCall, number: int) -> InnerCall:
         question = wire.Question()
         question.CopyFrom(request.content)
         question.number = number

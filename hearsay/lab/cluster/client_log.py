@@ -50,7 +50,7 @@ class ClientLog:
         self._file = path.open("wb")
         self._is_open = True
 
-    def ended(self, message: Message, sent: int, now: int, came: Message | str) -> None:
+    def record_attempt(self, message: Message, sent: int, now: int, came: Message | str) -> None:
         """Record a request and its result: ``came`` holds the reply, or why none arrived."""
         if not self._is_open:
             return

@@ -62,34 +62,34 @@ class LiveSystem(Proxied, MachineFaults):
     """
 
     def __init__(
-        self, config: RunOptions, workload: Workload, directory: Path, rng: random.Random
+        self, options: RunOptions, workload: Workload, directory: Path, rng: random.Random
     ) -> None:
         """Set the cluster up without starting it; ``directory`` gets one directory for each node.
 
         ``rng`` draws the delays of links, the seeds of nodes, and what is damaged on disks.
         """
         super().__init__(rng)
-        self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(config.nodes))
+        self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(options.nodes))
         self.on_death: DeathWatch | None = None
         self._cluster: Final = directory.parent.name
-        self._timeouts: Final = session_timeouts(config)
+        self._timeouts: Final = session_timeouts(options)
         self._workload: Final = workload
-        self._reads: Final = Consistency(config.reads)
-        self._policy: Final = clients_of(config).policy
+        self._reads: Final = Consistency(options.reads)
+        self._policy: Final = clients_of(options).policy
         self._client_log: Final = ClientLog(directory.parent / "clients.jsonl")
         certificates, self._security = None, None
-        if config.tls:
+        if options.tls:
             certificates = directory.parent / "certificates"
             self._security = make_security(certificates, self.nodes)
         self._proxies = ProxyLayer(self.nodes, rng, ExchangeCalls())
-        self._hides_calls = "proxies cannot tell calls apart under TLS" if config.tls else None
+        self._hides_calls = "proxies cannot tell calls apart under TLS" if options.tls else None
         specs = [
             NodeSpec(
                 id=node,
                 address="127.0.0.1:0",
                 peers={peer: self._route(node, peer) for peer in self.nodes if peer != node},
                 directory=directory / node,
-                bug=config.bug,
+                bug=options.bug,
                 seed=rng.getrandbits(32),
                 tls=certificates,
                 suffers=True,
@@ -128,7 +128,7 @@ class LiveSystem(Proxied, MachineFaults):
             self._timeouts,
             policy=self._policy,
             security=self._security,
-            witness=self._client_log.ended,
+            witness=self._client_log.record_attempt,
         )
         return SessionClient(session, self._workload, self._reads)
 
@@ -233,7 +233,7 @@ class LiveSystem(Proxied, MachineFaults):
         problem = disconnection(self.nodes, await self.statuses())
         return problem or await self._clients_cut_off(self.nodes)
 
-    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+    async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         """Wait until one node leads and all have the same log, committed and applied.
 
         Returns:

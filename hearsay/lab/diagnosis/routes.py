@@ -32,7 +32,7 @@ def writes_of(history: History, workload: Workload) -> dict[Write, int]:
 
 
 def routes_from_traces(
-    config: RunOptions,
+    options: RunOptions,
     history: History,
     traces: Mapping[str, Sequence[NodeEvent]],
     writes: Mapping[Write, int],
@@ -43,9 +43,9 @@ def routes_from_traces(
     client is pinned to a node that it asks first, every operation's text also names that node.
     """
     routes: dict[int, str] = {}
-    if clients_of(config).clients is Contact.PINNED:
+    if clients_of(options).clients is Contact.PINNED:
         for op in history.ops:
-            routes[op.index] = f"asks n{op.process % config.concurrency % config.nodes} first"
+            routes[op.index] = f"asks n{op.process % options.concurrency % options.nodes} first"
     for index, entry in _entries(traces, writes).items():
         routes[index] = "; ".join(filter(None, (routes.get(index), entry)))
     return routes

@@ -7,7 +7,7 @@ from typing import Final
 
 from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, Voted, VoteTold
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import counted, how_often
+from hearsay.histories.quantities import format_count, how_often
 from hearsay.lab.diagnosis.traced import NOTHING, Found, Traced, last_change, names, seconds
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
@@ -59,7 +59,7 @@ def leaderless(
         if 2 * len(votes[term, best]) > voters and term < max(votes)[0]:
             said += f"; {best} was given {most} in term {term}, but did not take office"
             return Found(said, (best,), began, MAJORITY)
-        terms = counted(len({term for term, _ in votes}), "term")
+        terms = format_count(len({term for term, _ in votes}), "term")
         said += f", in {terms}; no candidate got more than {most}"
         return Found(said, tuple(sorted(stood)), began)
     said += ", but never got beyond asking for pre-votes"
@@ -83,8 +83,8 @@ def _votes(
         if vote.candidate == node
     }
     for node in run.traces:
-        for told in run.events(node, VoteTold, 0, FOREVER):
-            votes.get((told.term, told.candidate), set()).add(node)
+        for sent_vote in run.events(node, VoteTold, 0, FOREVER):
+            votes.get((sent_vote.term, sent_vote.candidate), set()).add(node)
     return votes
 
 
@@ -130,22 +130,23 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
     if refusals := [each for each in failed if each.answered]:
         source, at = refusals[0].source, refusals[0].at
         count = sum(each.source == source for each in refusals)
-        told = (
+        descriptions = (
             f"from {seconds(at)} on, {source} told {node} {how_often(count)} that their logs differ"
         )
         if count > 1 and run.log(source, at).get(index) == term:
-            said = f"{told}, although {source} has {node}'s last entry, {entry}"
+            said = f"{descriptions}, although {source} has {node}'s last entry, {entry}"
             return Found(said, (source,), at, MATCH)
         if count > 1 and (newer := run.last_entry(source, at)[1]) > term:
             said = (
-                f"{told}; the log of {source} ends in the later term {newer}, but {node} never"
+                f"{descriptions}; the log of {source} ends in the later term {newer},"
+                f" but {node} never"
                 f" dropped its own conflicting {entry}"
             )
             return Found(said, (node,), at, ROLL_BACK)
         return NOTHING
     sources = tuple(sorted({each.source for each in failed}))
     lacks = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
-    backlog = f"; it was {counted(lacks, 'entry')} behind" if lacks > 0 else ""
+    backlog = f"; it was {format_count(lacks, 'entry')} behind" if lacks > 0 else ""
     return Found(
         f"from {seconds(failed[0].at)} on, {node} gave up {len(failed)} pulls because no answer"
         f" came from {names(sources)}, with no fault active{backlog}",
@@ -196,8 +197,8 @@ def circle(run: Traced, node: str, since: int, at: int) -> Found:
     closed, last = max((last_change(run.life.sources[each], at), each) for each in path)
     # The node that closed the cycle did no wrong if its source was ahead of it. The cycle may not
     # even be real, since a trace does not say when a node stops pulling.
-    own, theirs = (run.last_entry(each, closed)[::-1] for each in (last, run.source(last, at)))
-    if theirs > own or 4 * (at - closed) < at - since:
+    own, source_last = (run.last_entry(each, closed)[::-1] for each in (last, run.source(last, at)))
+    if source_last > own or 4 * (at - closed) < at - since:
         return NOTHING
     if any(
         run.events(each, kind, closed + 1, at) for each in path for kind in (Booted, PullFailed)

@@ -62,12 +62,12 @@ class Surroundings:
 
     def faults_of(self, node: str, at: int) -> str:
         """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
-        told = [
+        descriptions = [
             f"{what} ({fault.kind} since {seconds(fault.began)})"
             for fault in self._faults
             if fault.began <= at <= fault.ended and (what := _suffered(fault, node))
         ]
-        return " and ".join(told)
+        return " and ".join(descriptions)
 
     def explain(self, anomaly: Anomaly) -> Found:
         """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
@@ -172,7 +172,7 @@ class Surroundings:
                 " and neither votes nor counts toward a majority until it has caught up"
             )
         since = max((b.at for b in self._life.boots if b.node == node and b.at < at), default=0)
-        told = [
+        descriptions = [
             f"{node} kept reporting its writes as durable during {fault.kind}"
             f" ({seconds(fault.began)} to {seconds(fault.ended)})"
             for fault in self._hits(Effect.HINDERS_DISK, node, since, at)
@@ -183,12 +183,12 @@ class Surroundings:
         if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
             last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
             when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
-            told.append(f"a fault had crashed {node} in the middle of its work ({when})")
+            descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
         elif ends:
-            told.append(
+            descriptions.append(
                 f"a fault had stopped {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
             )
-        return "; ".join(told)
+        return "; ".join(descriptions)
 
     def _unelected(self, node: str, at: int) -> Found:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""

@@ -14,7 +14,7 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 from hearsay.histories.op import SECOND
-from hearsay.histories.quantities import listed
+from hearsay.histories.quantities import join_names
 
 T = TypeVar("T")
 E = TypeVar("E", bound=NodeEvent)
@@ -107,4 +107,4 @@ def seconds(at: int) -> str:
 
 def names(nodes: Iterable[str]) -> str:
     """List nodes in a sentence: "n0, n1 and n2"."""
-    return listed(sorted(nodes))
+    return join_names(sorted(nodes))

@@ -44,8 +44,12 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     commit = commits[-1]
     index, term, teller = commit.index, commit.term, commit.learned_from
     if teller in run.traces and not _appended(run, teller, index, term):
-        theirs = run.log(teller, at).get(index)
-        has = f" (its entry {index} is of term {theirs})" if theirs not in {None, term} else ""
+        source_term = run.log(teller, at).get(index)
+        has = (
+            f" (its entry {index} is of term {source_term})"
+            if source_term not in {None, term}
+            else ""
+        )
         return Found(
             f"{node} pulled from {teller}, which sent its own commit point as if their logs"
             f" matched; but {teller} never had entry {index} of term {term}{has}",
@@ -83,11 +87,12 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
         if not sent or sent[0].digest != entry.digest:
             continue
         own = log_after(run.before(node, entry)).get(index)
-        theirs = log_after(run.before(source, sent[0])).get(index)
-        if None not in {own, theirs} and own != theirs:
+        source_term = log_after(run.before(source, sent[0])).get(index)
+        if None not in {own, source_term} and own != source_term:
             return Found(
                 f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
-                f" entry before it is of term {theirs} on {source} and of term {own} on {node}",
+                f" entry before it is of term {source_term} on {source}"
+                f" and of term {own} on {node}",
                 (source,),
                 rule=COMPARE,
             )

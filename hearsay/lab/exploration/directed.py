@@ -36,7 +36,7 @@ CLAIM = "claim"
 ASSERTION = "in-node assertion"
 
 
-def judged(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def judge_schedule(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Run a directed schedule on the mutants that it names, and again on correct nodes.
 
     Return the names of the rules broken in the first run, and of those broken in the second.
@@ -123,15 +123,15 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
     found = []
     for name, asked in transmissions.items():
         answers = [h for sent in asked for h in _answers(world, name, sent.message)]
-        definite = [h for h in answers if isinstance(_told(h), Results | Values)]
-        refused = [h for h in answers if isinstance(_told(h), NotLeader | Unavailable)]
+        definite = [h for h in answers if isinstance(_result_of(h), Results | Values)]
+        refused = [h for h in answers if isinstance(_result_of(h), NotLeader | Unavailable)]
         body = asked[0].message.body
         assert isinstance(body, PutEntries | ReadKeys)
         commands = body.commands if isinstance(body, PutEntries) else ()
         keys = body.keys if isinstance(body, ReadKeys) else ()
         if definite:
-            told = _told(definite[0])
-            answer = told.results if isinstance(told, Results) else _values(told)
+            result = _result_of(definite[0])
+            answer = result.results if isinstance(result, Results) else _values(result)
             ended = definite[0].moment
             found.append(DirectedOperation(commands, keys, asked[0].moment, ended, answer))
         elif isinstance(body, PutEntries) and len(refused) < len(asked):
@@ -141,11 +141,11 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
 
 def _answers(world: DirectedWorld, name: object, asked: Message) -> Iterator[Heard]:
     for heard in world.answered:
-        told = heard.message
-        if isinstance(told.body, AckEntries):
-            if told.body.session == name and isinstance(name, Session):
+        reply = heard.message
+        if isinstance(reply.body, AckEntries):
+            if reply.body.session == name and isinstance(name, Session):
                 yield heard
-        elif (told.target, told.source, told.request) == (
+        elif (reply.target, reply.source, reply.request) == (
             asked.source,
             asked.target,
             asked.request,
@@ -153,14 +153,14 @@ def _answers(world: DirectedWorld, name: object, asked: Message) -> Iterator[Hea
             yield heard
 
 
-def _told(heard: Heard) -> object:
+def _result_of(heard: Heard) -> object:
     body = heard.message.body
     return body.answer if isinstance(body, AckEntries) else body
 
 
-def _values(told: object) -> tuple[object, ...]:
-    assert isinstance(told, Values)
-    return told.values
+def _values(result: object) -> tuple[object, ...]:
+    assert isinstance(result, Values)
+    return result.values
 
 
 def is_linearizable(history: list[DirectedOperation]) -> bool:

@@ -18,7 +18,7 @@ from typing import ClassVar, Final, TypeAlias, TypeVar
 from msgspec import structs
 
 from hearsay.errors import BadInput
-from hearsay.lab.exploration.swarm import refitted
+from hearsay.lab.exploration.swarm import refit
 from hearsay.lab.simulated.run import Plan
 from hearsay.limits import not_one_of
 from hearsay.nemesis.fault import BumpClock, DriftClock, Fault, SkewClock, StrobeClock
@@ -169,7 +169,7 @@ class CoverageSearch(Explorer):
 
     def plan(self, seed: int) -> Plan:
         fresh, rng = self._fresh(seed), derive(seed, "exploration")
-        corpus = self._corpus.get(fresh.config.nodes, [])
+        corpus = self._corpus.get(fresh.options.nodes, [])
         if not corpus or rng.random() < self.FRESH:
             return fresh
         first, second = rng.choices(corpus, [self._rarity(member) for member in corpus], k=2)
@@ -185,7 +185,7 @@ class CoverageSearch(Explorer):
         self._visits.update(states)
         if not new:
             return
-        corpus = self._corpus.setdefault(trial.plan.config.nodes, [])
+        corpus = self._corpus.setdefault(trial.plan.options.nodes, [])
         corpus.append(_Member(trial.plan, tuple(new[: self.FOUND_MAX])))
         if len(corpus) > self.CORPUS_MAX:
             corpus.remove(min(corpus, key=self._rarity))
@@ -219,9 +219,9 @@ def _descendant(plan: Plan, seed: int) -> Plan:
     Runs are identified by seed, so a variant of a plan needs a new one. Here the new seed is only a
     label: every random number generator is still seeded as in ``plan``.
     """
-    config = plan.config
-    reseeded = {name: config.reseeded.get(name, config.seed) for name in STREAMS}
-    return replace(plan, config=structs.replace(config, seed=seed, reseeded=reseeded))
+    options = plan.options
+    reseeded = {name: options.reseeded.get(name, options.seed) for name in STREAMS}
+    return replace(plan, options=structs.replace(options, seed=seed, reseeded=reseeded))
 
 
 def _mutated(rng: random.Random, plan: Plan, other: Plan, fresh: Plan) -> Plan:
@@ -232,34 +232,34 @@ def _mutated(rng: random.Random, plan: Plan, other: Plan, fresh: Plan) -> Plan:
     """
     match rng.random():
         case chance if chance < 0.65:
-            suitable = _suitable(other.schedule, plan.config)
-            nodes = [NodeId(f"n{number}") for number in range(plan.config.nodes)]
+            suitable = _suitable(other.schedule, plan.options)
+            nodes = [NodeId(f"n{number}") for number in range(plan.options.nodes)]
             return replace(plan, schedule=mutate(rng, plan.schedule, suitable, nodes))
         case chance if chance < 0.8:
             return _reseeded(rng, plan, fresh)
         case chance if chance < 0.93:
             parts = rng.choice((MACHINERY, MACHINERY, MACHINERY, ("rare",)))
             drawn = {part: getattr(fresh.world, part) for part in parts}
-            return refitted(replace(plan, world=replace(plan.world, **drawn)))
+            return refit(replace(plan, world=replace(plan.world, **drawn)))
         case _:
             field = rng.choice(("concurrency", "rate_hz", "operation_timeout_ms"))
-            config = structs.replace(plan.config, **{field: getattr(fresh.config, field)})
-            return refitted(replace(plan, config=config))
+            options = structs.replace(plan.options, **{field: getattr(fresh.options, field)})
+            return refit(replace(plan, options=options))
 
 
 def _reseeded(rng: random.Random, plan: Plan, fresh: Plan) -> Plan:
-    reseeded = {**plan.config.reseeded, rng.choice(STREAMS): fresh.config.seed}
-    return replace(plan, config=structs.replace(plan.config, reseeded=reseeded))
+    reseeded = {**plan.options.reseeded, rng.choice(STREAMS): fresh.options.seed}
+    return replace(plan, options=structs.replace(plan.options, reseeded=reseeded))
 
 
-def _suitable(schedule: Schedule, config: RunOptions) -> Schedule:
+def _suitable(schedule: Schedule, options: RunOptions) -> Schedule:
     """Return ``schedule``; if the run uses lease reads, drop the clock faults that break leases."""
-    kept = [step for step in schedule.steps if _suits(step.fault, config)]
+    kept = [step for step in schedule.steps if _suits(step.fault, options)]
     return structs.replace(schedule, steps=tuple(kept))
 
 
-def _suits(fault: Fault, config: RunOptions) -> bool:
-    leases = config.reads == Consistency.LEASE.value
+def _suits(fault: Fault, options: RunOptions) -> bool:
+    leases = options.reads == Consistency.LEASE.value
     match fault:
         case BumpClock() | SkewClock() | StrobeClock():
             return not leases

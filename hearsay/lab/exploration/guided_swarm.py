@@ -42,12 +42,12 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.ONE_WAY_PARTITION: ("one-way",),
     Need.FLAPPING: ("isolate",),
     Need.SHUNNED: ("shun",),
-    Need.LOSS: ("weather",),
-    Need.DUPLICATION: ("weather",),
+    Need.LOSS: ("lossy",),
+    Need.DUPLICATION: ("lossy",),
     Need.PAUSE: ("pause",),
     Need.MEMBERSHIP: ("membership",),
     Need.TRANSFER: ("transfer-leadership",),
-    Need.RETRIES: ("weather", "slow", "kill"),
+    Need.RETRIES: ("lossy", "slow", "kill"),
 }
 """Maps each ``Need`` (a circumstance that triggers bugs) to the kinds of faults that cause it."""
 ENTRIES_BYTES_MAX: Final = 1_000
@@ -93,7 +93,7 @@ class Draft:
         at_once: The number of faults that may be active at the same time.
     """
 
-    config: RunOptions
+    options: RunOptions
     node: Settings
     network: NetworkOptions
     disk: DiskOptions
@@ -104,36 +104,36 @@ class Draft:
     at_once: int
 
 
-def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
+def favour_needs(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
     """Adjust a run's settings so that the triggers of a suspected bug (``needs``) are likely.
 
     The resulting run is short and eventful: the cluster and its time-outs are small, and faults
     last about as long as elections.
     """
     draft = _brisk(rng, draft)
-    config, node = draft.config, draft.node
+    options, node = draft.options, draft.node
     kinds = {kind for need in needs for kind in FAULTS_FOR.get(need, ())}
     if kinds:
-        config = structs.replace(config, faults=tuple(sorted(kinds)))
+        options = structs.replace(options, faults=tuple(sorted(kinds)))
     for need, workloads in SHOWN_BY.items():
         if need in needs:
-            config = structs.replace(config, workload=rng.choice(workloads))
+            options = structs.replace(options, workload=rng.choice(workloads))
     if Need.READS in needs:
-        config = structs.replace(config, concurrency=20)
+        options = structs.replace(options, concurrency=20)
     chosen = {name: value for need in needs for name, value in OPTIONS_FOR.get(need, {}).items()}
-    config = structs.replace(config, options=chosen)
+    options = structs.replace(options, workload_options=chosen)
     if Need.LEASE_READS in needs:
-        config = structs.replace(config, reads=Consistency.LEASE.value)
+        options = structs.replace(options, reads=Consistency.LEASE.value)
     if Need.COMPACTION in needs:
         node = node | compacting(rng)
     if Need.OVERLOAD in needs:
-        config = structs.replace(config, concurrency=20)
+        options = structs.replace(options, concurrency=20)
         node = {name: node[name] for name in node if name not in COMPACTING} | narrow(rng)
     if Need.SMALL_BATCHES in needs:
         node = node | {"entries_max": rng.choice((1, 2))}
     if Need.CHAINS in needs:
         node = node | {"children_max": 1}
-    draft = replace(draft, config=config, node=node)
+    draft = replace(draft, options=options, node=node)
     if Need.GATEWAY in needs:
         draft = replace(draft, forwarding=True)
     if Need.CLOCK_DRIFT in needs:
@@ -147,7 +147,7 @@ def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draf
     if Need.OVERLAP in needs:
         draft = replace(draft, at_once=OVERLAPPING)
     if Need.QUIET in needs:
-        draft = replace(draft, config=structs.replace(draft.config, rate_hz=QUIET_HZ))
+        draft = replace(draft, options=structs.replace(draft.options, rate_hz=QUIET_HZ))
     return _peaceful(rng, draft) if Need.PEACE in needs else draft
 
 
@@ -158,8 +158,8 @@ def _brisk(rng: random.Random, draft: Draft) -> Draft:
     shortest, recovery = rng.choice(((0.5, 0.5), (1, 0.2), (2, 1), (4, 1)))
     return replace(
         draft,
-        config=structs.replace(
-            draft.config, nodes=3, time_s=6.0, rate_hz=100.0, operation_timeout_ms=1000
+        options=structs.replace(
+            draft.options, nodes=3, time_s=6.0, rate_hz=100.0, operation_timeout_ms=1000
         ),
         node=draft.node
         | {
@@ -224,14 +224,14 @@ def _drifting(rng: random.Random, draft: Draft) -> Draft:
     soon ask another node.
     """
     unit = rng.choice((200, 300)) * MS
-    config = structs.replace(draft.config, operation_timeout_ms=unit // MS)
+    options = structs.replace(draft.options, operation_timeout_ms=unit // MS)
     node = draft.node | {
         "election_timeout_min_ns": unit,
         "election_timeout_max_ns": 6 * unit // 5,
         "heartbeat_interval_ns": unit // 10,
         "commit_news_delay_ns": 0,
     }
-    draft = replace(draft, config=config, node=node, network=NetworkOptions(), disk=DiskOptions())
+    draft = replace(draft, options=options, node=node, network=NetworkOptions(), disk=DiskOptions())
     draft = coarse(draft)
     least_ppm = draft.clock.drift_max_ppm * 2 // 3
     return replace(draft, clock=replace(draft.clock, drift_min_ppm=least_ppm))
@@ -242,7 +242,7 @@ def _flapping(rng: random.Random, draft: Draft) -> Draft:
     unit = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
-        config=structs.replace(draft.config, concurrency=20, rate_hz=150.0),
+        options=structs.replace(draft.options, concurrency=20, rate_hz=150.0),
         pace=replace(
             draft.pace,
             duration_min_ns=unit * 3 // 2,
@@ -262,7 +262,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
     unit = rng.choice((100, 200)) * MS
     return replace(
         draft,
-        config=structs.replace(draft.config, time_s=15.0, rate_hz=50.0),
+        options=structs.replace(draft.options, time_s=15.0, rate_hz=50.0),
         node=draft.node
         | {
             "election_timeout_min_ns": unit,

@@ -40,7 +40,7 @@ def why_not_live(mutant: Mutant) -> str | None:
     return next((NOT_LIVE[need] for need in mutant.needs if need in NOT_LIVE), None)
 
 
-def live_config(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
+def options_of_live_run(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
     """Return the options of a live run in which ``mutant`` is likely to show.
 
     If ``mutant`` is ``None``, the nodes are correct.
@@ -49,7 +49,7 @@ def live_config(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
         return RunOptions(seed=seed, time_s=time_s)
     kinds = {kind for need in mutant.needs for kind in FAULTS_FOR.get(need, ())}
     workloads = [names[0] for need, names in SHOWN_BY.items() if need in mutant.needs]
-    config = RunOptions(
+    options = RunOptions(
         seed=seed,
         workload=workloads[0] if workloads else "register",
         nodes=mutant.nodes_min,
@@ -61,10 +61,10 @@ def live_config(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
         reads=(
             Consistency.LEASE if Need.LEASE_READS in mutant.needs else Consistency.LINEARIZABLE
         ).value,
-        options={
+        workload_options={
             name: value
             for need in mutant.needs
             for name, value in OPTIONS_FOR.get(need, {}).items()
         },
     )
-    return structs.replace(config, rate_hz=QUIET_HZ) if Need.QUIET in mutant.needs else config
+    return structs.replace(options, rate_hz=QUIET_HZ) if Need.QUIET in mutant.needs else options

@@ -75,8 +75,8 @@ class LiveCoverage(LiveExplorer):
         # An untried kind is assumed to reach as many states as others do, all of them new.
         untried = fmean(len(states) for runs in self._reached.values() for states in runs)
 
-        def promise(config: RunOptions) -> float:
-            kinds = dict.fromkeys(kind_of(step.fault) for step in plan_faults(config).steps[:-1])
+        def promise(options: RunOptions) -> float:
+            kinds = dict.fromkeys(kind_of(step.fault) for step in plan_faults(options).steps[:-1])
             return sum(worth.get(kind, untried) for kind in kinds)
 
         return max((draw() for _ in range(_CANDIDATES)), key=promise)
@@ -113,7 +113,7 @@ def live_explorer(name: str, first: RunOptions) -> LiveExplorer:
     if name not in LIVE_EXPLORERS:
         raise BadInput(f"--explore: {not_one_of(name, LIVE_EXPLORERS)}")
     if name == "coverage" and first.system is not None:
-        raise BadInput("--explore: coverage needs the traces of Hearsay's own nodes; omit --system")
+        raise BadInput("--explore: coverage needs the traces of the built-in nodes; omit --system")
     if name == "coverage" and first.schedule is not None:
         raise BadInput("--explore: coverage chooses the faults itself; omit --schedule")
     return LIVE_EXPLORERS[name](first)

@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.driver.planning import plan_faults, scheduled
+from hearsay.driver.planning import apply_schedule, plan_faults
 from hearsay.errors import BadInput
 from hearsay.lab.exploration.guided_swarm import (
     ENTRIES_BYTES_MAX,
@@ -23,8 +23,8 @@ from hearsay.lab.exploration.guided_swarm import (
     Settings,
     coarse,
     compacting,
+    favour_needs,
     narrow,
-    suspected,
 )
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.faults.membership import MembershipFault
@@ -103,7 +103,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     is_coarse = rng.random() < 0.1
     rare = rng.choice((0.0,) if calm else (0.0, 0.0, 0.001, 0.01))
     draft = Draft(
-        config=drawn,
+        options=drawn,
         node=node,
         network=network,
         disk=disk,
@@ -117,29 +117,31 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
         draft = coarse(draft)
     # The user's options are applied after this, so that they do not change what is drawn.
     if needs:
-        draft = suspected(derive(seed, "suspicion"), needs, draft)
+        draft = favour_needs(derive(seed, "suspicion"), needs, draft)
     draft = _fitting(draft)
     fixed = {name: value for name, value in given.items() if value is not None}
-    config = structs.replace(draft.config, **{"at_once": draft.at_once, **fixed})
-    check_options(config)
-    drawn_options = _options(derive(seed, "swarm", "options"), config.workload)
-    options_chosen = drawn_options | draft.config.options | fixed.get("options", {})
-    config = structs.replace(config, options=options_chosen)
-    config = scheduled(config)
+    options = structs.replace(draft.options, **{"at_once": draft.at_once, **fixed})
+    check_options(options)
+    drawn_options = _options(derive(seed, "swarm", "options"), options.workload)
+    options_chosen = (
+        drawn_options | draft.options.workload_options | fixed.get("workload_options", {})
+    )
+    options = structs.replace(options, workload_options=options_chosen)
+    options = apply_schedule(options)
     if "faults" not in fixed:
-        config = _safe_for_leases(config)
+        options = _safe_for_leases(options)
     plan = Plan(
-        config=config,
-        schedule=plan_faults(config, pace=draft.pace, leader_first=False),
-        world=_roomy(config, _world(config, draft)),
+        options=options,
+        schedule=plan_faults(options, pace=draft.pace, leader_first=False),
+        world=_roomy(options, _world(options, draft)),
     )
     is_free = not needs and fixed.keys().isdisjoint({"time_s", "schedule"})
     return _rich(plan, draft) if is_free else plan
 
 
-def _world(config: RunOptions, draft: Draft) -> WorldOptions:
+def _world(options: RunOptions, draft: Draft) -> WorldOptions:
     return WorldOptions(
-        nodes=config.nodes,
+        nodes=options.nodes,
         node=draft.node,
         network=draft.network,
         disk=draft.disk,
@@ -149,30 +151,30 @@ def _world(config: RunOptions, draft: Draft) -> WorldOptions:
     )
 
 
-def refitted(plan: Plan) -> Plan:
+def refit(plan: Plan) -> Plan:
     """Adjust a mutated plan's batch limits and client time-out to its network, disks and load."""
-    config, world = _fitted(plan.config, plan.world)
-    return replace(plan, config=config, world=_roomy(config, world))
+    options, world = _fitted(plan.options, plan.world)
+    return replace(plan, options=options, world=_roomy(options, world))
 
 
-def _roomy(config: RunOptions, world: WorldOptions) -> WorldOptions:
+def _roomy(options: RunOptions, world: WorldOptions) -> WorldOptions:
     """Remove the byte limits on batches of log entries if the workload is the raw log.
 
     That workload's final read must return the whole log, to show whether entries are missing. The
     limits would truncate the answer.
     """
-    if config.workload != RAW_LOG.name:
+    if options.workload != RAW_LOG.name:
         return world
     node = {name: value for name, value in world.node.items() if name != "batch_bytes_max"}
     return replace(world, node=node, network=replace(world.network, entries_bytes_max=None))
 
 
-def _safe_for_leases(config: RunOptions) -> RunOptions:
+def _safe_for_leases(options: RunOptions) -> RunOptions:
     """Remove the kinds of faults that can break leases, if the run uses lease reads."""
-    if config.reads != Consistency.LEASE.value:
-        return config
-    kept = tuple(kind for kind in config.faults if kind not in _UNSAFE_FOR_LEASES)
-    return structs.replace(config, faults=kept)
+    if options.reads != Consistency.LEASE.value:
+        return options
+    kept = tuple(kind for kind in options.faults if kind not in _UNSAFE_FOR_LEASES)
+    return structs.replace(options, faults=kept)
 
 
 def _options(rng: random.Random, workload: str) -> dict[str, Setting]:
@@ -259,11 +261,11 @@ def _disk(rng: random.Random, election_ms: int, *, calm: bool) -> DiskOptions:
 
 
 def _fitting(draft: Draft) -> Draft:
-    config, world = _fitted(draft.config, _world(draft.config, draft))
-    return replace(draft, config=config, node=dict(world.node), network=world.network)
+    options, world = _fitted(draft.options, _world(draft.options, draft))
+    return replace(draft, options=options, node=dict(world.node), network=world.network)
 
 
-def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldOptions]:
+def _fitted(options: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldOptions]:
     """Adjust batches and client time-outs so that a healthy cluster can keep up.
 
     A pull fetches one batch of entries. With small batches and slow links, a backlog would grow all
@@ -272,13 +274,13 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
     """
     node, network, disk = world.node, world.network, world.disk
     pull_ns = 2 * _one_way_ns(network) + disk.sync_max_ns
-    entries_min = math.ceil(config.rate_hz * pull_ns / SECOND)
+    entries_min = math.ceil(options.rate_hz * pull_ns / SECOND)
     entries_max = max(int(node["entries_max"] or 0), entries_min)
     # An answer must be possible within one attempt, which gets half of the call's time-out.
-    timeout_ms = max(config.operation_timeout_ms, 2 * _answer_ns(network, disk) // MS)
+    timeout_ms = max(options.operation_timeout_ms, 2 * _answer_ns(network, disk) // MS)
     limit = 3 * ENTRIES_BYTES_MAX // 2 if "batch_bytes_max" in node else None
     return (
-        structs.replace(config, operation_timeout_ms=timeout_ms),
+        structs.replace(options, operation_timeout_ms=timeout_ms),
         replace(
             world,
             node={**node, "entries_max": entries_max},
@@ -298,13 +300,13 @@ def _rich(plan: Plan, draft: Draft) -> Plan:
     election waits for a partition to heal, and the nemesis heals nothing until the change is done.
     """
     # Use the drawn values, so that options set by the user do not shift the faults in time.
-    rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency
+    rate_hz, concurrency = draft.options.rate_hz, draft.options.concurrency
     call_ns = max(SECOND / rate_hz, _answer_ns(draft.network, draft.disk) / concurrency)
     longest_ns = int(draft.node["election_timeout_max_ns"] or 0)
-    lost_ns = 2 * longest_ns + draft.config.operation_timeout_ms * MS // 2
+    lost_ns = 2 * longest_ns + draft.options.operation_timeout_ms * MS // 2
 
-    config, steps = plan.config, plan.schedule.steps
-    lulls = _lulls(steps[:-1], int(config.time_s * SECOND))
+    options, steps = plan.options, plan.schedule.steps
+    lulls = _lulls(steps[:-1], int(options.time_s * SECOND))
     is_blocking = draft.at_once > 1 and any(
         isinstance(step.fault, MembershipFault) for step in steps
     )
@@ -316,10 +318,10 @@ def _rich(plan: Plan, draft: Draft) -> Plan:
     lacking_ns += max(0, lost_ns - counted[-1])
     if is_blocking:
         steps = tuple(structs.replace(step, at_ns=step.at_ns + lacking_ns) for step in steps)
-    time_s = config.time_s + math.ceil(lacking_ns / SECOND)
+    time_s = options.time_s + math.ceil(lacking_ns / SECOND)
     return replace(
         plan,
-        config=structs.replace(config, time_s=time_s),
+        options=structs.replace(options, time_s=time_s),
         schedule=structs.replace(plan.schedule, steps=steps),
     )
 

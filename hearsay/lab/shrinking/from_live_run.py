@@ -31,19 +31,19 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
         BadInput: The run cannot be simulated, or one of its files is malformed.
         HistoryError: Its journal is malformed.
     """
-    config = record.config
-    if config.system is not None:
+    options = record.options
+    if options.system is not None:
         raise BadInput(
-            f"{run.path}: this run tested {config.system},"
-            " but only Hearsay's own cluster can be simulated"
+            f"{run.path}: this run tested {options.system},"
+            " but only the built-in cluster can be simulated"
         )
-    main_phase = _main_phase(read_journal(run.journal).events, config.time_s)
+    main_phase = _main_phase(read_journal(run.journal).events, options.time_s)
     return Plan(
-        config=config,
-        schedule=fitting_schedule(run, config),
-        world=WorldOptions(nodes=config.nodes),
+        options=options,
+        schedule=fitting_schedule(run, options),
+        world=WorldOptions(nodes=options.nodes),
         script=Script(
-            calls=script_of(main_phase, config.concurrency),
+            calls=script_of(main_phase, options.concurrency),
             final_reads=True,
             settle_max_ns=SETTLE_MAX,
         ),
@@ -68,7 +68,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
 def worlds(plan: Plan) -> Iterator[Plan]:
     """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
     yield plan
-    seed = plan.config.seed
+    seed = plan.options.seed
     while True:
         seed += 1
         yield with_seed(plan, seed)

@@ -40,7 +40,7 @@ class Regression(Struct, frozen=True, kw_only=True):
     checker: str
     kind: str
     story: tuple[str, ...]
-    config: RunOptions
+    options: RunOptions = msgspec.field(name="config")
     world: WorldOptions
     final_reads: bool
     settle_max_ns: int
@@ -62,7 +62,7 @@ class Regression(Struct, frozen=True, kw_only=True):
             calls=self.calls, final_reads=self.final_reads, settle_max_ns=self.settle_max_ns
         )
         nothing = Schedule(steps=(heal_at(0),))
-        plan = Plan(config=self.config, schedule=nothing, world=self.world, script=script)
+        plan = Plan(options=self.options, schedule=nothing, world=self.world, script=script)
         return with_faults(plan, self.faults)
 
     def fails(self) -> bool:
@@ -81,7 +81,7 @@ def regression_of(plan: Plan, failure: Failure) -> Regression:
         checker=failure.checker,
         kind=failure.kind,
         story=story_of(plan),
-        config=plan.config,
+        options=plan.options,
         world=plan.world,
         final_reads=script.final_reads,
         settle_max_ns=script.settle_max_ns,
@@ -90,7 +90,7 @@ def regression_of(plan: Plan, failure: Failure) -> Regression:
     )
 
 
-def shrunk(
+def shrink_to_regression(
     plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool]
 ) -> Regression | None:
     """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
@@ -112,7 +112,7 @@ def encode(regression: Regression) -> bytes:
     """Encode as JSON, with one line for each field and each step."""
     fields = [
         f' "{name}": {_listed(value) if isinstance(value, tuple) else _plain(value)}'
-        for name, value in ((name, getattr(regression, name)) for name in _FIELDS)
+        for name, value in zip(_FIELDS, msgspec.structs.astuple(regression), strict=True)
     ]
     return ("{\n" + ",\n".join(fields) + "\n}\n").encode()
 
@@ -127,8 +127,8 @@ def write_regression(path: Path, regression: Regression) -> None:
 def read_regression(path: Path) -> Regression:
     """Read a file; raise ``BadInput`` if it is missing, malformed or of an unknown version."""
     read = read_json(path, Regression, SCHEMA_VERSION)
-    config = as_of(read.schema_version, read.config)
-    return msgspec.structs.replace(read, schema_version=SCHEMA_VERSION, config=config)
+    options = as_of(read.schema_version, read.options)
+    return msgspec.structs.replace(read, schema_version=SCHEMA_VERSION, options=options)
 
 
 def read_steps(directory: Path) -> dict[str, int]:
@@ -143,8 +143,8 @@ def pytest_file(regression: Regression, data: str) -> str:
     that file.
     """
     steps = "\n".join(f"    {line}" for line in regression.story)
-    name = regression.config.bug or f"seed_{regression.config.seed}"
-    expected = "" if regression.config.bug is None else "    assert REGRESSION.fails()\n"
+    name = regression.options.bug or f"seed_{regression.options.seed}"
+    expected = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
     return f'''"""Written by ``hearsay shrink``.
 
 {steps}
@@ -164,7 +164,7 @@ def test_{name.replace("-", "_")}() -> None:
 '''
 
 
-_FIELDS: Final = Regression.__struct_fields__
+_FIELDS: Final = tuple(field.encode_name for field in msgspec.structs.fields(Regression))
 
 
 def _listed(values: tuple[Any, ...]) -> str:

@@ -137,7 +137,7 @@ class Shrinking:
 
     def fails_somewhere(self, plan: Plan) -> bool:
         """Return whether ``plan`` fails with its own seed, or with one of a few others."""
-        seeds = (plan.config.seed, *range(WORLDS))
+        seeds = (plan.options.seed, *range(WORLDS))
         return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
     def _shows(self, plan: Plan) -> bool:
@@ -151,7 +151,7 @@ class Shrinking:
             return False
         if not shown:
             return False
-        return plan.config.bug is None or not self._accuses_correct_nodes(plan)
+        return plan.options.bug is None or not self._accuses_correct_nodes(plan)
 
     def _shown_in(self, simulated: Simulated) -> tuple[Failure, ...]:
         names = dict.fromkeys(failure.checker for failure in self.failures)
@@ -209,7 +209,7 @@ class Shrinking:
         """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
         if self.best.script is not None:
             return
-        events, concurrency = simulate(self.best).events, self.best.config.concurrency
+        events, concurrency = simulate(self.best).events, self.best.options.concurrency
         plans = (
             plan
             for after in (False, True)
@@ -240,12 +240,12 @@ class Shrinking:
             times = simpler.moments(plan)
             last = times[-1]
             for share in (1, 2, 4, 6, 7):  # In eighths of the run.
-                yield simpler.ended(plan, max(MS, last * share // 8 // MS * MS))
+                yield simpler.end_at(plan, max(MS, last * share // 8 // MS * MS))
             if 1 < len(times) <= FEW_STEPS:
-                yield simpler.ended(plan, max(MS, times[-2]))
+                yield simpler.end_at(plan, max(MS, times[-2]))
 
         end = simpler.end_of(self.best) // 2 // MS * MS
-        while end > SHORT and self.fails_somewhere(simpler.ended(self.best, end)):
+        while end > SHORT and self.fails_somewhere(simpler.end_at(self.best, end)):
             end = end // 2 // MS * MS
         descend(self.best, earlier, self._fails_anew)
 
@@ -256,12 +256,12 @@ class Shrinking:
         # Some failures need a fault right after a call, and calls are faster without random delays.
         # So try shifting the faults.
         shifts = SHIFTS if steps_of(steady) <= FEW_STEPS and simpler.faults_of(steady) else ()
-        if any(self.fails(simpler.shifted(steady, shift * MS)) for shift in shifts):
+        if any(self.fails(simpler.shift_faults(steady, shift * MS)) for shift in shifts):
             return
         descend(self.best, simpler.calmer, self._fails_anew)
 
     def _drop_nodes(self) -> None:
-        for nodes in range(NODES_MIN, self.best.config.nodes):
+        for nodes in range(NODES_MIN, self.best.options.nodes):
             if self.fails_somewhere(simpler.with_nodes(self.best, nodes)):
                 return
 
@@ -283,7 +283,7 @@ class Shrinking:
 
     def _drop_settings(self) -> None:
         self._ddmin(lambda plan: tuple(plan.world.node.items()), simpler.with_settings)
-        self._ddmin(lambda plan: tuple(plan.config.options.items()), simpler.with_options)
+        self._ddmin(lambda plan: tuple(plan.options.workload_options.items()), simpler.with_options)
 
     def _ddmin(
         self,
@@ -298,7 +298,7 @@ class Shrinking:
         ddmin(items(self.best), fails)
 
     def _drop_workers(self) -> None:
-        if not simpler.calls_of(self.best) and self.best.config.concurrency == 1:
+        if not simpler.calls_of(self.best) and self.best.options.concurrency == 1:
             return
         any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
 
@@ -365,12 +365,14 @@ class Shrinking:
 
     def _round(self) -> None:
         """Round the times of calls and faults, wherever the run still fails afterwards."""
-        if any(self.fails(simpler.rounded(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)):
+        if any(
+            self.fails(simpler.round_times(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)
+        ):
             return
         number = 0
         while number < len(simpler.moments(self.best)):
             for unit in (1000 * MS, 100 * MS, 10 * MS, MS):
-                if self._fails_anew(simpler.postponed(self.best, number, unit)):
+                if self._fails_anew(simpler.postpone(self.best, number, unit)):
                     break
             number += 1
 
@@ -396,14 +398,14 @@ def steps_of(plan: Plan) -> int:
 
 def story_of(plan: Plan) -> tuple[str, ...]:
     """Describe the faults and calls of ``plan`` in words, one per line, in order of time."""
-    told: list[tuple[int, str]] = [
+    lines: list[tuple[int, str]] = [
         (step.at_ns, f"{step.fault.describe()}{_lasting(step.duration_ns)}")
         for step in simpler.faults_of(plan)
     ]
-    told += [
+    lines += [
         (c.at_ns, f"client {c.worker}: {describe_call(c.call)}") for c in simpler.calls_of(plan)
     ]
-    return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(told, key=lambda t: t[0]))
+    return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(lines, key=lambda t: t[0]))
 
 
 def _lasting(duration_ns: int) -> str:
@@ -415,4 +417,4 @@ def _seconds(time_ns: int) -> str:
 
 
 def _key(plan: Plan) -> bytes:
-    return msgspec.json.encode((plan.config, plan.schedule, plan.world, plan.script))
+    return msgspec.json.encode((plan.options, plan.schedule, plan.world, plan.script))

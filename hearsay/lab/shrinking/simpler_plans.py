@@ -15,7 +15,6 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.op import Nanos
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (
-    BadWeather,
     BumpClock,
     CrashAt,
     DriftClock,
@@ -27,6 +26,7 @@ from hearsay.nemesis.fault import (
     Kill,
     LoseDisk,
     LosePower,
+    LossyLinks,
     OneWay,
     RemoveNode,
     ReplaceNode,
@@ -44,7 +44,7 @@ from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import Meddled
+from hearsay.system_under_test.conditions import RpcFault
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -81,7 +81,7 @@ def calls_of(plan: Plan) -> tuple[ScriptedCall, ...]:
 
 def end_of(plan: Plan) -> int:
     """Return when the run's main phase ends and healing begins, in nanoseconds."""
-    return round(plan.config.time_s * 1e9)
+    return round(plan.options.time_s * 1e9)
 
 
 # --- scripts -------------------------------------------------------------------------------
@@ -101,8 +101,8 @@ def scripts(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
         for chosen, final_reads in ((main, False), (calls, False), (main, True)):
             script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
             longer = max(end, last + MS) if chosen is calls else end
-            config = replace(plan.config, time_s=longer / 1e9)
-            yield dataclasses.replace(plan, config=config, script=script)
+            options = replace(plan.options, time_s=longer / 1e9)
+            yield dataclasses.replace(plan, options=options, script=script)
 
 
 def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
@@ -117,7 +117,7 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
     kinds = tuple(dict.fromkeys(kind_of(step.fault) for step in chosen))
     return dataclasses.replace(
         plan,
-        config=replace(plan.config, faults=kinds),
+        options=replace(plan.options, faults=kinds),
         schedule=Schedule(steps=(*chosen, heal_at(max(last, end_of(plan))))),
     )
 
@@ -129,7 +129,7 @@ def with_seed(plan: Plan, seed: int) -> Plan:
     cleared.
     """
     return dataclasses.replace(
-        plan, config=replace(plan.config, seed=seed, reseeded={}, branches={})
+        plan, options=replace(plan.options, seed=seed, reseeded={}, branches={})
     )
 
 
@@ -154,22 +154,22 @@ def with_settings(plan: Plan, settings: Iterable[tuple[str, int | str | None]]) 
 
 def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
     """Return the plan with these options of the workload; all others have their defaults."""
-    return dataclasses.replace(plan, config=replace(plan.config, options=dict(options)))
+    return dataclasses.replace(plan, options=replace(plan.options, workload_options=dict(options)))
 
 
 # --- time ----------------------------------------------------------------------------------
 
 
-def ended(plan: Plan, end: int) -> Plan:
+def end_at(plan: Plan, end: int) -> Plan:
     """End the plan at ``end`` ns: drop later calls and faults, and cut active faults short."""
     faults = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, end - step.at_ns)))
         for step in faults_of(plan)
         if step.at_ns < end
     ]
-    config = replace(plan.config, time_s=end / 1e9)
+    options = replace(plan.options, time_s=end / 1e9)
     calls = (call for call in calls_of(plan) if call.at_ns < end)
-    return with_faults(with_calls(dataclasses.replace(plan, config=config), calls), faults)
+    return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
 def moments(plan: Plan) -> tuple[int, ...]:
@@ -184,37 +184,37 @@ def moments(plan: Plan) -> tuple[int, ...]:
     return tuple(sorted({time for time in times if time < end} | {end}))
 
 
-def retimed(plan: Plan, move: Callable[[int], int]) -> Plan:
+def retime(plan: Plan, move: Callable[[int], int]) -> Plan:
     """Return the plan with each time t replaced by ``move(t)``, which must preserve order."""
     calls = [dataclasses.replace(call, at_ns=Nanos(move(call.at_ns))) for call in calls_of(plan)]
     faults = []
     for step in faults_of(plan):
         began, over = move(step.at_ns), move(step.at_ns + step.duration_ns)
         faults.append(replace(step, at_ns=Nanos(began), duration_ns=Nanos(over - began)))
-    config = replace(plan.config, time_s=max(MS, move(end_of(plan))) / 1e9)
-    return with_faults(with_calls(dataclasses.replace(plan, config=config), calls), faults)
+    options = replace(plan.options, time_s=max(MS, move(end_of(plan))) / 1e9)
+    return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
-def rounded(plan: Plan, unit: int) -> Plan:
+def round_times(plan: Plan, unit: int) -> Plan:
     """Round all times in the plan to a multiple of ``unit`` nanoseconds."""
-    return retimed(plan, lambda time: (time + unit // 2) // unit * unit)
+    return retime(plan, lambda time: (time + unit // 2) // unit * unit)
 
 
-def shifted(plan: Plan, shift: int) -> Plan:
+def shift_faults(plan: Plan, shift: int) -> Plan:
     """Move all faults ``shift`` nanoseconds later (earlier if negative); calls stay in place."""
     faults = faults_of(plan)
     by = max(shift, -faults[0].at_ns) if faults else 0
     return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
 
 
-def postponed(plan: Plan, number: int, unit: int) -> Plan:
+def postpone(plan: Plan, number: int, unit: int) -> Plan:
     """Return the plan with one of its times rounded up to a multiple of ``unit``.
 
     That time is ``moments(plan)[number]``. Everything after it is delayed by the same amount.
     """
     time_was = moments(plan)[number]
     missing = -time_was % unit
-    return retimed(plan, lambda time: time + missing if time >= time_was else time)
+    return retime(plan, lambda time: time + missing if time >= time_was else time)
 
 
 def nearer(plan: Plan, number: int, gap: int) -> Plan:
@@ -225,7 +225,7 @@ def nearer(plan: Plan, number: int, gap: int) -> Plan:
     times = moments(plan)
     before = times[number - 1] if number else 0
     saved = times[number] - before - gap
-    return retimed(plan, lambda time: time - saved if time >= times[number] else time)
+    return retime(plan, lambda time: time - saved if time >= times[number] else time)
 
 
 # --- nodes and clients ---------------------------------------------------------------------
@@ -242,8 +242,8 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
         )
         return Named(tuple(nodes_left))
 
-    config = replace(plan.config, nodes=nodes)
-    fewer = dataclasses.replace(_with_world(plan, nodes=nodes), config=config)
+    options = replace(plan.options, nodes=nodes)
+    fewer = dataclasses.replace(_with_world(plan, nodes=nodes), options=options)
     return with_faults(fewer, (replace(s, fault=_aimed(s.fault, renamed)) for s in faults_of(plan)))
 
 
@@ -256,16 +256,16 @@ def fewer_workers(plan: Plan) -> Iterator[Plan]:
        which node it contacts first.
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
-    nodes = plan.config.nodes
+    nodes = plan.options.nodes
     kept: dict[int, int] = {}
     for worker in used:
         same_contact = count(worker % nodes, nodes)
         kept[worker] = next(n for n in same_contact if n not in kept.values())
     for numbers in (dict.fromkeys(used, 0), {w: n for n, w in enumerate(used)}, kept):
         calls = (dataclasses.replace(c, worker=numbers[c.worker]) for c in calls_of(plan))
-        config = replace(plan.config, concurrency=max(numbers.values(), default=0) + 1)
-        fewer = dataclasses.replace(with_calls(plan, calls), config=config)
-        if config.concurrency < plan.config.concurrency or fewer != plan:
+        options = replace(plan.options, concurrency=max(numbers.values(), default=0) + 1)
+        fewer = dataclasses.replace(with_calls(plan, calls), options=options)
+        if options.concurrency < plan.options.concurrency or fewer != plan:
             yield fewer
 
 
@@ -310,14 +310,14 @@ def calmer(plan: Plan) -> Iterator[Plan]:
 
     The first plan combines several such changes; each later plan has just one.
     """
-    world, config = plan.world, plan.config
+    world, options = plan.world, plan.options
     calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))
     usual = RunOptions(seed=0)
     steady = dataclasses.replace(
         plan,
         world=calm,
-        config=replace(
-            config, rate_hz=usual.rate_hz, operation_timeout_ms=usual.operation_timeout_ms
+        options=replace(
+            options, rate_hz=usual.rate_hz, operation_timeout_ms=usual.operation_timeout_ms
         ),
     )
     changes: tuple[Mapping[str, Any], ...] = (
@@ -336,7 +336,7 @@ def calmer(plan: Plan) -> Iterator[Plan]:
     candidates = [steady]
     candidates += [_with_world(plan, **change) for change in changes]
     candidates += [
-        dataclasses.replace(plan, config=replace(config, **change)) for change in settings
+        dataclasses.replace(plan, options=replace(options, **change)) for change in settings
     ]
     yield from (candidate for candidate in candidates if candidate != plan)
 
@@ -408,10 +408,10 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
                 yield CrashAt(target, moment, count // 2)
             if moment is Moment.ANY:
                 yield CrashAt(target, Moment.PERSIST, 1)
-        case BadWeather():
-            yield from _better_weather(fault)
-        case Impair(what=Meddled() as meddled) if meddled.probability < 1:
-            certain = replace(meddled, probability=1.0)
+        case LossyLinks():
+            yield from _less_lossy(fault)
+        case Impair(what=RpcFault() as rpc_fault) if rpc_fault.probability < 1:
+            certain = replace(rpc_fault, probability=1.0)
             yield replace(fault, what=certain)
         case Partition(how=how) if how != CUT:
             yield replace(fault, how=CUT)
@@ -437,7 +437,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             pass
 
 
-def _better_weather(fault: BadWeather) -> Iterator[BadWeather]:
+def _less_lossy(fault: LossyLinks) -> Iterator[LossyLinks]:
     names = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
     if len(names) > 1:
         yield from (replace(fault, **{name: 0.0}) for name in names)

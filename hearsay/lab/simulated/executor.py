@@ -161,7 +161,7 @@ class SimulatedRun:
             outcome: Outcome = outcome_of(call, ending)
         except Exception as error:  # noqa: BLE001  # The call was executed despite the error.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
-        self._tell(self._driver.completed(process, outcome, self._now))
+        self._tell(self._driver.record_completion(process, outcome, self._now))
 
     # --- faults ----------------------------------------------------------------------
 
@@ -185,7 +185,7 @@ class SimulatedRun:
                 _run(self._nemesis.take(step))
             case ProbeConnectivity():
                 problem = disconnection(self._cluster.nodes, self._cluster.statuses())
-                self._tell(driver.probed(problem, self._now))
+                self._tell(driver.record_probe(problem, self._now))
             case AwaitSettled(until=until):
                 self._look(until)
             case _:
@@ -196,10 +196,12 @@ class SimulatedRun:
         statuses = cluster.statuses()
         problem = disagreement(cluster.nodes, statuses)
         if problem is None:
-            settled = self._driver.settled(True, rest(statuses[cluster.nodes[0]]), self._now)
+            settled = self._driver.record_settling(
+                True, rest(statuses[cluster.nodes[0]]), self._now
+            )
         elif self._now >= until:
             who = waits(cluster.nodes, statuses)
-            settled = self._driver.settled(False, problem, self._now, who)
+            settled = self._driver.record_settling(False, problem, self._now, who)
         else:
             self._scheduler.at(min(until, self._now + LOOK_INTERVAL), self._look, until)
             return

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import structs
 
 from hearsay.checker.base import Budget
-from hearsay.checker.raft.coverage import visited
+from hearsay.checker.raft.coverage import visited_states
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.driver.planning import driver_of, node_names, session_timeouts
 from hearsay.errors import BadInput
@@ -54,7 +54,7 @@ class Plan:
     calls from the seed.
     """
 
-    config: RunOptions
+    options: RunOptions
     schedule: Schedule
     world: WorldOptions
     script: Script | None = None
@@ -64,11 +64,11 @@ class Plan:
         return SETTLE_MAX if self.script is None else Nanos(self.script.settle_max_ns)
 
 
-def branched(plan: Plan, at_ns: int, seed: int) -> Plan:
+def branch(plan: Plan, at_ns: int, seed: int) -> Plan:
     """Return a plan that runs like ``plan`` until ``at_ns``, and is then reseeded with ``seed``."""
-    earlier = {moment: other for moment, other in plan.config.branches.items() if moment < at_ns}
-    config = structs.replace(plan.config, branches={**earlier, at_ns: seed})
-    return replace(plan, config=config)
+    earlier = {moment: other for moment, other in plan.options.branches.items() if moment < at_ns}
+    options = structs.replace(plan.options, branches={**earlier, at_ns: seed})
+    return replace(plan, options=options)
 
 
 def read_plan(run: RunDirectory) -> Plan:
@@ -84,22 +84,22 @@ def read_plan(run: RunDirectory) -> Plan:
             f" {record.command}"
         )
     return Plan(
-        config=record.config,
-        schedule=fitting_schedule(run, record.config),
+        options=record.options,
+        schedule=fitting_schedule(run, record.options),
         world=record.world,
         script=record.script,
     )
 
 
-def fitting_schedule(run: RunDirectory, config: RunOptions) -> Schedule:
-    """Read the fault schedule of ``run``, and check that it fits the cluster of ``config``.
+def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
+    """Read the fault schedule of ``run``, and check that it fits the cluster of ``options``.
 
     Raises:
         BadInput: ``schedule.json`` is broken, or does not fit the cluster.
     """
     schedule = run.read_schedule()
     try:
-        check_fits(schedule, node_names(config))
+        check_fits(schedule, node_names(options))
     except NemesisError as error:
         raise BadInput(f"{run.schedule}: {error}") from error
     return schedule
@@ -129,7 +129,7 @@ class Simulated:
 
     def states(self) -> frozenset[int]:
         """Return the abstract states that the cluster visited: the coverage of this run."""
-        return visited(self.traces, self.events)
+        return visited_states(self.traces, self.events)
 
     def verdicts(self, budget: Budget) -> dict[str, Verdict]:
         """Return the verdict of every checker, by its name."""
@@ -142,7 +142,7 @@ class Simulated:
     def _checks(self, budget: Budget) -> dict[str, Callable[[], Verdict]]:
         plan = self.plan
         return checks_of(
-            checkers_of(plan.config),
+            checkers_of(plan.options),
             self.events,
             self.history(),
             self.traces,
@@ -155,8 +155,8 @@ class Simulated:
 
 
 def mutant_of(plan: Plan) -> Mutant:
-    """Return the mutant that ``plan.config.bug`` names, or ``CORRECT`` if it names none."""
-    return CORRECT if plan.config.bug is None else CATALOGUE[plan.config.bug]
+    """Return the mutant that ``plan.options.bug`` names, or ``CORRECT`` if it names none."""
+    return CORRECT if plan.options.bug is None else CATALOGUE[plan.options.bug]
 
 
 CORRECT = Mutant(name="correct", summary="Correct nodes.", breaks=())
@@ -169,16 +169,16 @@ def simulate(
 ) -> Simulated:
     """Simulate ``plan`` to its end.
 
-    The nodes have the bug ``plan.config.bug``, if any; ``mutant`` overrides that.
+    The nodes have the bug ``plan.options.bug``, if any; ``mutant`` overrides that.
     ``make_network`` can replace the simulated network, to record its messages for example.
     """
     mutant = mutant_of(plan) if mutant is None else mutant
-    config = plan.config
-    chosen = workload_of(config)
+    options = plan.options
+    chosen = workload_of(options)
     streams: dict[tuple[str, ...], random.Random] = {}
 
     def stream(*path: str) -> random.Random:
-        return streams.setdefault(path, config.stream(*path))
+        return streams.setdefault(path, options.stream(*path))
 
     cluster = SimulatedCluster(
         plan.world,
@@ -188,18 +188,18 @@ def simulate(
         make_network=make_network,
     )
     driver = driver_of(
-        config, chosen, plan.schedule, settle_max=plan.settle_max, script=plan.script
+        options, chosen, plan.schedule, settle_max=plan.settle_max, script=plan.script
     )
     run = SimulatedRun(
         driver=driver,
         cluster=cluster,
         workload=chosen,
-        opening=opening_of(config, plan.schedule),
+        opening=opening_of(options, plan.schedule),
         schedule=plan.schedule,
         rng=stream("injection"),
-        timeouts=session_timeouts(config),
-        policy=clients_of(config).policy,
-        reads=Consistency(config.reads),
+        timeouts=session_timeouts(options),
+        policy=clients_of(options).policy,
+        reads=Consistency(options.reads),
     )
 
     def branch(seed: int) -> None:
@@ -209,7 +209,7 @@ def simulate(
         cluster.redraw()
         driver.redraw(derive(seed, "workload"))
 
-    for at_ns, seed in config.branches.items():
+    for at_ns, seed in options.branches.items():
         cluster.scheduler.at(at_ns, branch, seed)
     run.run()
     return Simulated(

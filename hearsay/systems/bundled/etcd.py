@@ -16,7 +16,7 @@ from hearsay import Call, Failed, Node, Ok, Outcome, Step, System, find_program,
 from hearsay.histories.call import Acquire, Poll, Read, Release, Send, Txn, Write
 
 
-def encoded(value: object) -> str:
+def encode(value: object) -> str:
     return b64encode(json.dumps(value).encode()).decode()
 
 
@@ -66,7 +66,7 @@ class Client:
 
     def read(self, key: str) -> Any:
         if key not in self.seen:
-            question = {"key": encoded(key), "serializable": self.local}
+            question = {"key": encode(key), "serializable": self.local}
             held = self.ask("kv/range", question).get("kvs")
             value = json.loads(b64decode(held[0]["value"])) if held else None
             self.seen[key] = (value, int(held[0]["mod_revision"]) if held else 0)
@@ -74,16 +74,16 @@ class Client:
 
     def commit(self) -> int:
         """Commit the writes; return the new revision, or 0 if a key changed since we read it."""
-        seen = ((encoded(key), revision) for key, (_, revision) in self.seen.items())
+        seen = ((encode(key), revision) for key, (_, revision) in self.seen.items())
         same = [{"key": key, "target": "MOD", "mod_revision": since} for key, since in seen]
-        new = ({"key": encoded(key), "value": encoded(self.written[key])} for key in self.written)
+        new = ({"key": encode(key), "value": encode(self.written[key])} for key in self.written)
         writes = [{"request_put": {**put, "lease": self.lease}} for put in new]
         answer = self.ask("kv/txn", {"compare": same, "success": writes})
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
         """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""
-        keys = {"key": encoded(f"{log}/0"), "range_end": encoded(f"{log}/9")}
+        keys = {"key": encode(f"{log}/0"), "range_end": encode(f"{log}/9")}
         held = self.ask("kv/range", {**keys, "serializable": True}).get("kvs", ())
         newest = max((int(each["mod_revision"]) for each in held), default=0)
         stream, seen = self.watches.pop((log, start), None), list[Any]()

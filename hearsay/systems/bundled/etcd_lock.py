@@ -25,7 +25,7 @@ class Client(etcd.Client):
         if isinstance(call, Read):
             return super().call(call)
         lease = self.ask("lease/grant", {"TTL": self.seconds})["ID"]
-        name = etcd.encoded(f"lock of {call.key}")
+        name = etcd.encode(f"lock of {call.key}")
         self.lock = self.ask("lock/lock", {"name": name, "lease": lease})["key"]
         outcome = super().call(call)
         self.ask("lock/unlock", {"key": self.lock})

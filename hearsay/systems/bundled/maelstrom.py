@@ -72,7 +72,7 @@ class Client(MaelstromClient):
             case Txn(micro=(Poll(key=key, start=start),)):
                 return Ok((self.poll(key, start or 0),))
             case Txn(micro=steps):
-                done = self.ask("txn", txn=[written(step) for step in steps])["txn"]
+                done = self.ask("txn", txn=[encode_step(step) for step in steps])["txn"]
                 return Ok(tuple(value for kind, _, value in done if kind == "r"))
             case _:
                 raise NotImplementedError(call)
@@ -105,7 +105,7 @@ def number(key: str) -> int:
     return int(key.removeprefix("k"))
 
 
-def written(step: Any) -> tuple[str, int, Any]:
+def encode_step(step: Any) -> tuple[str, int, Any]:
     if isinstance(step, Append):
         return "append", number(step.key), step.element
     is_write = isinstance(step, Write)

@@ -36,7 +36,7 @@ PROMISES = {
 COPY = 'until [ -e data/PG_VERSION ] || "$0" -d "$1" -D data -R -N -c fast; do sleep 0.2; done'
 
 
-def connected(address: str, isolation: str = "read-committed") -> Any:
+def open_connection(address: str, isolation: str = "read-committed") -> Any:
     host, port = address.split(":")
     connection = psycopg.connect(host=host, port=port, user="postgres")
     connection.isolation_level = psycopg.IsolationLevel[isolation.replace("-", "_").upper()]
@@ -45,11 +45,11 @@ def connected(address: str, isolation: str = "read-committed") -> Any:
 
 class Client:
     def __init__(self, node: Node, primary: str, isolation: str, reads: str) -> None:
-        self.writing = self.reading = self.connection = connected(primary, isolation)
+        self.writing = self.reading = self.connection = open_connection(primary, isolation)
         self.own, self.primary = node.name, {node.address_of(n): n for n in node.members}[primary]
         if reads == "replica":  # Replicas do not support serializable transactions.
             own = isolation.replace("serializable", "repeatable-read")
-            self.reading = connected(f"{node.host}:{node.port()}", own)
+            self.reading = open_connection(f"{node.host}:{node.port()}", own)
 
     def call(self, call: Call) -> Outcome:
         steps = call.micro if isinstance(call, Txn) else (call,)
@@ -125,10 +125,10 @@ class Postgres(System):
         return Client(node, self.primary_of(node), self.isolation, self.reads)
 
     def ready(self, node: Node) -> None:
-        connected(f"{node.host}:{node.port()}").close()
+        open_connection(f"{node.host}:{node.port()}").close()
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        with connected(self.primary_of(nodes[0])) as primary:
+        with open_connection(self.primary_of(nodes[0])) as primary:
             primary.execute("create table kv (k text primary key, number bigint, list bigint[])")
 
     def leader(self, nodes: Sequence[Node]) -> Node:
@@ -136,10 +136,10 @@ class Postgres(System):
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         """Say which replica lags behind the primary; return ``None`` if all have caught up."""
-        with connected(self.primary_of(nodes[0])) as primary:
+        with open_connection(self.primary_of(nodes[0])) as primary:
             (written,) = primary.execute("select pg_current_wal_flush_lsn()").fetchone()
         for node in nodes[1:]:
-            with connected(f"{node.host}:{node.port()}") as replica:
+            with open_connection(f"{node.host}:{node.port()}") as replica:
                 question = "select pg_last_wal_replay_lsn() >= %s::pg_lsn"
                 if not replica.execute(question, [written]).fetchone()[0]:
                     return f"{node.name} has not caught up with {nodes[0].name}"

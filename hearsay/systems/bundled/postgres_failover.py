@@ -45,7 +45,7 @@ class PostgresWithFailover(postgres.Postgres):
             raise ValueError("there must be a primary and one replica: use --nodes 2")
         super().setup(nodes)
         if self.synchronous:
-            with postgres.connected(self.primary_of(nodes[0])) as primary:
+            with postgres.open_connection(self.primary_of(nodes[0])) as primary:
                 primary.autocommit = True
                 primary.execute("alter system set synchronous_standby_names = '*'")
                 primary.execute("select pg_reload_conf()")
@@ -55,7 +55,7 @@ class PostgresWithFailover(postgres.Postgres):
         own, link = f"{replica.host}:{replica.port()}", replica.peers[primary.name]
         while not self.ended.wait(0.2):
             if not answers(link) and answers(own):
-                with postgres.connected(own) as connection:
+                with postgres.open_connection(own) as connection:
                     connection.execute("select pg_promote()")
                 self.has_failed_over = True
                 break

@@ -93,7 +93,7 @@ class Damaged:
         if self._recorder is None:
             return {}
         self._syncs[node] = log = SyncLog(self._recorder, self._recorder.with_name(node))
-        log.add(self._files[node].found())
+        log.add(self._files[node].find())
         self._disks[node] = disk = FullDisk(directory, self._recorder.with_name(f"{node}-full"))
         return {**log.environment, **disk.environment}
 
@@ -206,5 +206,5 @@ def _short(what: str, *lines: str) -> str:
     ``what`` is the first part. The second is the last line that the node itself wrote among
     ``lines``, an excerpt of its log.
     """
-    theirs = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
-    return ": ".join((what, *(line[:_LINE_MAX] for line in theirs[-1:])))
+    node_lines = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
+    return ": ".join((what, *(line[:_LINE_MAX] for line in node_lines[-1:])))

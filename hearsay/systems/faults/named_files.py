@@ -55,7 +55,7 @@ class NamedFiles:
 
     def begin(self) -> None:
         """Record each file's data size, to recognize new data later; call before clients start."""
-        self._before = {path: content_size(path) for path in self.found()}
+        self._before = {path: content_size(path) for path in self.find()}
 
     @property
     def damaged(self) -> bool:
@@ -68,7 +68,7 @@ class NamedFiles:
         Two places are avoided. Near the end of the data, damage would look like an unfinished
         write, which a node may rightly cut off. In unused preallocated space, nobody would read it.
         """
-        places = [place for path in self.found() if (place := self._written(path))[1]]
+        places = [place for path in self.find() if (place := self._written(path))[1]]
         if not places:
             return self._nothing()
         path, span = rng.choice(places)
@@ -84,7 +84,7 @@ class NamedFiles:
         The appended bytes are a copy of the first bytes that the node wrote to the file in this
         run, because those are known to start a record.
         """
-        found = self.found()
+        found = self.find()
         if not found:
             return self._nothing()
         path = max(found, key=lambda path: path.stat().st_mtime_ns)
@@ -114,7 +114,7 @@ class NamedFiles:
             return Evidence(
                 f"lost nothing, because Hearsay cannot tell what was synced: {why}", effect=False
             )
-        if not (found := self.found()):
+        if not (found := self.find()):
             return self._nothing()
         lost, has_grown = [], False
         for path in found:
@@ -125,7 +125,7 @@ class NamedFiles:
                 kept += rng.randrange(1, size - kept) if torn and size - kept > 1 else 0
                 os.truncate(path, kept)
                 lost.append(f"{size - kept:,} bytes of {path.relative_to(self._directory)}")
-        syncs.add(self.found())
+        syncs.add(self.find())
         if lost:
             return Evidence(f"lost {', '.join(lost)}, which had not been synced", effect=True)
         if has_grown:
@@ -147,14 +147,14 @@ class NamedFiles:
         self._flipped.clear()
         return whole
 
-    def found(self) -> list[Path]:
+    def find(self) -> list[Path]:
         """Return the non-empty files that match the globs now, except the node's output log.
 
         A file that is reached through a link is left out, since it may be somebody else's.
         """
         matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
-        theirs = matching - {self._directory / OUTPUT}
-        return sorted(path for path in theirs if _size(path) and not _is_linked(path))
+        node_files = matching - {self._directory / OUTPUT}
+        return sorted(path for path in node_files if _size(path) and not _is_linked(path))
 
     def _written(self, path: Path) -> tuple[Path, range]:
         """Return ``path`` and the range of offsets in it at which a bit may be flipped.

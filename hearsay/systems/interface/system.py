@@ -70,7 +70,7 @@ class System(abc.ABC):
 
     ``Client`` shows how to write a ``StoreClient``.  ``hearsay run --system store.py`` then starts
     the nodes, puts a proxy on every link, makes calls through your clients, injects faults, and
-    checks the answers, as it does with its own cluster.
+    checks the answers, as it does with the built-in cluster.
 
     You must write ``connect``, and either ``command`` or (for nodes that are already running)
     ``address``.  Each method may be an ``async def`` or a plain ``def``; a plain one runs in a
@@ -94,7 +94,7 @@ class System(abc.ABC):
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
         messages_are_lines: True if each message between nodes is one line of text. Then ``--faults
-            weather`` can lose, repeat and delay single messages.
+            lossy`` can lose, repeat and delay single messages.
         default_workload, default_nodes: The values that a run uses unless it names ``--workload``
             or ``--nodes``; ``None`` stands for Hearsay's own default.
     """

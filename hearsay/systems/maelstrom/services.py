@@ -27,7 +27,7 @@ STATES_MAX: Final = 32
 """The number of recent versions that ``seq-kv`` keeps for stale reads."""
 
 
-def changed(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
+def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
     """Execute one request on ``values``, and return the body of the answer."""
     kind, key = body["type"], key_of(body)
     is_new = key not in values
@@ -66,7 +66,7 @@ class LinearizableStore:
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         del client
-        return changed(self._values, body)
+        return execute(self._values, body)
 
 
 class SequentialStore:
@@ -86,11 +86,11 @@ class SequentialStore:
             self._states.append(dict(self._states[-1]))
             self._latest += 1
             self._seen[client] = self._latest
-            return changed(self._states[-1], body)
+            return execute(self._states[-1], body)
         behind_max = min(self._latest - self._seen.get(client, 0), len(self._states) - 1)
         behind = self._rng.randint(0, behind_max)
         self._seen[client] = self._latest - behind
-        return changed(self._states[-1 - behind], body)
+        return execute(self._states[-1 - behind], body)
 
 
 class LastWriteWins:
@@ -109,7 +109,7 @@ class LastWriteWins:
         replica, source, target = self._rng.choices(self._replicas, k=3)
         key = key_of(body)
         values = {key: replica[key][1]} if key in replica else {}
-        answer = changed(values, body)
+        answer = execute(values, body)
         if answer["type"] in {"write_ok", "cas_ok"}:
             stamp = next(self._now) + self._rng.randint(0, CLOCKS_APART)
             _keep_latest(replica, {key: (stamp, values[key])})

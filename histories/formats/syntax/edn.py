@@ -26,8 +26,8 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
+from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.entry import Data, Members
-from hearsay.histories.formats.forms.base import in_edn
 
 DEPTH_MAX: Final = 64
 DIGITS_MAX: Final = 4000
@@ -311,7 +311,7 @@ def spans(text: str) -> Iterator[Span]:
             yield span
 
 
-def unfinished(text: str) -> Fault:
+def unfinished_error(text: str) -> Fault:
     """Return the error for a text that ends in the middle of a value."""
     at = 0
     while token := _TOKEN.match(text, at):

@@ -115,7 +115,7 @@ class Node:
             self._machine.restore(state.snapshot.image)
         self._handed_over = state.applied
         self._log_seen: tuple[LogIndex, Position | None] = (LogIndex(0), None)
-        self._told: tuple[Term, Position] | None = None
+        self._claimed: tuple[Term, Position] | None = None
         """The (term, last log position) that we most recently reported to other nodes."""
 
     @property
@@ -247,14 +247,14 @@ class Node:
             return Ready(wake_at)
         decided, outbox.decided = tuple(outbox.decided), []
         sends, outbox.sends = outbox.sends, []
-        told, outbox.told = outbox.told, []
-        messages = self._sealed(sends, told) if sends else ()
+        sent_claims, outbox.sent_claims = outbox.sent_claims, []
+        messages = self._sealed(sends, sent_claims) if sends else ()
         committed: tuple[Entry, ...] = ()
         if state.commit > self._handed_over:
             committed = state.log.after(self._handed_over, state.commit - self._handed_over)
             self._handed_over = state.commit
         persisted = None if persist is None else state.persisted_event()
-        return Ready(wake_at, decided, persist, persisted, tuple(told), messages, committed)
+        return Ready(wake_at, decided, persist, persisted, tuple(sent_claims), messages, committed)
 
     def _proceed(self) -> None:
         """Let every part of the node do the work that is due.
@@ -301,12 +301,12 @@ class Node:
         self._handed_over = snapshot.position.index
 
     def _sealed(
-        self, sends: list[tuple[str, RequestId, Body]], told: list[TraceEvent]
+        self, sends: list[tuple[str, RequestId, Body]], sent_claims: list[TraceEvent]
     ) -> tuple[Message, ...]:
         """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
         If the messages tell peers of our vote or our new log position, add a trace event to the
-        list ``told``.
+        list ``sent_claims``.
         """
         state, peers = self._state, self._gossip.peers
         own, term = state.id, state.term
@@ -316,7 +316,7 @@ class Node:
             body = sent
             if type(body) is Vote and body.granted and not body.pre_vote:
                 if (term, state.vote) == (body.term, target):
-                    told.append(VoteTold(term=term, candidate=NodeId(target)))
+                    sent_claims.append(VoteTold(term=term, candidate=NodeId(target)))
                 else:
                     # The term or vote changed before this vote was durable, so it was never given.
                     body = Vote(term=body.term, granted=False, pre_vote=False)
@@ -328,9 +328,11 @@ class Node:
             else:
                 messages.append(Message(own, target, request, term, (), body))
         last = state.log.last
-        if has_departed and (term, last) != self._told:
-            self._told = (term, last)
-            told.insert(0, PositionTold(term=term, last_term=last.term, last_index=last.index))
+        if has_departed and (term, last) != self._claimed:
+            self._claimed = (term, last)
+            sent_claims.insert(
+                0, PositionTold(term=term, last_term=last.term, last_index=last.index)
+            )
         return tuple(messages)
 
     # --- peers -----------------------------------------------------------------

@@ -63,7 +63,8 @@ class Ready(Struct, frozen=True):
     1. The trace events in ``decided`` are recorded. They say what the node did in memory.
     2. ``persist`` reaches stable storage, and the event ``persisted`` is recorded. Then the host
        calls ``node.persisted()``; only now may the node count itself towards a majority.
-    3. The trace events in ``told`` are recorded, then ``messages`` are sent. They come after the
+    3. The trace events in ``sent_claims`` are recorded, then ``messages`` are sent. They come after
+    the
        write because an answer promises durability (Ongaro 2014, section 3.8).
     4. ``committed`` is applied, in index order.
 
@@ -75,7 +76,7 @@ class Ready(Struct, frozen=True):
     decided: tuple[TraceEvent, ...] = ()
     persist: Persist | None = None
     persisted: Persisted | None = None
-    told: tuple[TraceEvent, ...] = ()
+    sent_claims: tuple[TraceEvent, ...] = ()
     messages: tuple[Message, ...] = ()
     committed: tuple[Entry, ...] = ()
 
@@ -85,7 +86,9 @@ class Ready(Struct, frozen=True):
         return self.persist is None and not self.committed
 
     def __bool__(self) -> bool:
-        return bool(self.decided or self.persist or self.told or self.messages or self.committed)
+        return bool(
+            self.decided or self.persist or self.sent_claims or self.messages or self.committed
+        )
 
     def effects(self) -> list[Effect]:
         """Return the effects as one list, in the order in which the host must carry them out."""
@@ -95,8 +98,8 @@ class Ready(Struct, frozen=True):
         if self.persist is not None:
             assert self.persisted is not None
             effects += (self.persist, Record((self.persisted,)))
-        if self.told:
-            effects.append(Record(self.told))
+        if self.sent_claims:
+            effects.append(Record(self.sent_claims))
         effects += self.messages
         effects += self.committed
         return effects

@@ -72,7 +72,7 @@ class Outbox:
 
     def __init__(self, incarnation: Incarnation) -> None:
         self.decided: list[TraceEvent] = []
-        self.told: list[TraceEvent] = []
+        self.sent_claims: list[TraceEvent] = []
         self.sends: list[tuple[str, RequestId, Body]] = []
         self.begin(incarnation)
 

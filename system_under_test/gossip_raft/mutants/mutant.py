@@ -85,7 +85,7 @@ class Mutant:
     rules: Callable[[], Rules] = Rules
     storage: Callable[[Storage], Storage] = _sound_storage
 
-    def told(self, part: str) -> str:
+    def docstring_part(self, part: str) -> str:
         """Return what the bug's class docstring says after ``part`` and a colon, or "".
 
         The parts are ``Mechanism``, ``Seen`` (if a source is known), ``Needs`` and ``Revealed by``.

@@ -19,7 +19,7 @@ _INTRODUCTION = """\
 <!-- Made from the catalogue: pytest --rewrite tests/system_under_test/gossip_raft/mutants -->
 
 The zoo has {all} [mutants](glossary.md#mutant): variants of a node of
-[Hearsay's own cluster](cluster.md), each with a deliberate bug. They prove that Hearsay would
+[the built-in cluster](cluster.md), each with a deliberate bug. They prove that Hearsay would
 notice such bugs. `hearsay run --bug NAME` runs a cluster with one of them.
 
 The cluster's protocol, *gossip-Raft*, is Raft with two changes. Each follower
@@ -168,7 +168,7 @@ def _row(
         f"[{name}](../system_under_test/gossip_raft/mutants/transcripts/{name}.txt)",
         ", ".join(mutant.ids),
         mutant.summary,
-        mutant.told("Seen"),
+        mutant.docstring_part("Seen"),
         ", ".join(need.value for need in mutant.needs) or "nothing",
         f"{mutant.nodes_min}",
         ", ".join(mutant.revealed_by),

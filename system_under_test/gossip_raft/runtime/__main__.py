@@ -60,7 +60,7 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     server = NodeServer(
         configuration, node, directory, rng, mutant, rebuild=arguments.rebuild, faults=faults
     )
-    told = None if faults is None else asyncio.create_task(faults.listen())
+    listening = None if faults is None else asyncio.create_task(faults.listen())
 
     def stop() -> None:
         log.info("received a signal to stop")
@@ -78,8 +78,8 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
         log.critical("cannot run: %s", error, extra={"fields": {"node": node, "kind": kind}})
         raise
     finally:
-        if told is not None:
-            told.cancel()
+        if listening is not None:
+            listening.cancel()
         await server.close()
         directory.close()
     log.info("stopped", extra={"fields": {"exit_code": code}})

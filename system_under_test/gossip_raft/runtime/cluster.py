@@ -181,11 +181,11 @@ class NodeProcess:
         empty ``Evidence`` if the condition affects the disk, or the node is paused or not running.
         """
         self._conditions.append(condition)
-        told = await self._suffer(Impose(condition))
-        self._hindered[condition] = told.get("hindered")
-        if not told or not isinstance(condition, CLOCK_CONDITIONS):
+        reply = await self._suffer(Impose(condition))
+        self._hindered[condition] = reply.get("hindered")
+        if not reply or not isinstance(condition, CLOCK_CONDITIONS):
             return Evidence()
-        return Evidence(f"its clock is off by {told['clock_off_ns'] / 1e6:+,.0f} ms", effect=True)
+        return Evidence(f"its clock is off by {reply['clock_off_ns'] / 1e6:+,.0f} ms", effect=True)
 
     async def lift(self, condition: MachineCondition) -> Evidence:
         """Undo one ``impose`` with the same condition. Do nothing if it is not active.
@@ -197,8 +197,8 @@ class NodeProcess:
         self._conditions.remove(condition)
         ends = isinstance(condition, ReadOnly | FailingSync)
         self._is_to_end |= ends  # The node may still exit because of the lifted fault.
-        told = await self._suffer(Lift(condition))
-        if not told:
+        reply = await self._suffer(Lift(condition))
+        if not reply:
             ended = ends and not self.running
             return (
                 Evidence("the node had exited because of this fault", effect=True)
@@ -206,8 +206,8 @@ class NodeProcess:
                 else Evidence()
             )
         if (before := self._hindered.get(condition, 0)) is None:
-            return Evidence(effect=None if told["hindered"] else False)
-        hindered = told["hindered"] - before
+            return Evidence(effect=None if reply["hindered"] else False)
+        hindered = reply["hindered"] - before
         return Evidence(f"slowed or failed {hindered:,} file operations", hindered > 0)
 
     async def heal_clock(self) -> None:

@@ -86,11 +86,11 @@ class SimulatedClient:
         self._open.pop(message.request, None)
         self._obey(self._session.receive(message, self._scheduler.now))
 
-    def _acknowledged(self, message: Message, told: AckEntries) -> None:
+    def _acknowledged(self, message: Message, ack: AckEntries) -> None:
         """Handle an ``AckEntries``, which may answer any attempt to send the pending write."""
-        if self._writing is None or told.session != self._writing.session:
+        if self._writing is None or ack.session != self._writing.session:
             return
-        answer: Body = told.answer
+        answer: Body = ack.answer
         if len(self._transmitted) > 1 and not isinstance(answer, Results):
             answer = Lost("one attempt was refused, but another may have been executed")
         again = structs.replace(message, request=self._transmitted[-1], body=answer)

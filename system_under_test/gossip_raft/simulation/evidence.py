@@ -12,13 +12,13 @@ from hearsay.system_under_test.conditions import (
     Cut,
     Flapping,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.control import UNMET, Evidence, Link
 
@@ -31,12 +31,12 @@ _SAID: Final = (
     ("broken", "broke", "connection"),
     ("late ends", "delayed the closing of", "connection"),
     ("narrowed", "throttled", "message"),
-    (Meddling.DROP_REQUEST.value, "dropped", "request"),
+    (RpcFaultKind.DROP_REQUEST.value, "dropped", "request"),
     ("unanswered", "dropped the reply to", "request"),
-    (Meddling.DUPLICATE.value, "repeated", "request"),
-    (Meddling.DELAY.value, "delayed", "request"),
-    (Meddling.REORDER.value, "reordered", "request"),
-    (Meddling.FAIL.value, "failed", "request"),
+    (RpcFaultKind.DUPLICATE.value, "repeated", "request"),
+    (RpcFaultKind.DELAY.value, "delayed", "request"),
+    (RpcFaultKind.REORDER.value, "reordered", "request"),
+    (RpcFaultKind.FAIL.value, "failed", "request"),
 )
 """The phrases for a fault's effect, as (counter name, verb, noun): "dropped 812 messages"."""
 
@@ -82,11 +82,11 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
             return "dropped", "broken"
         case SlowClose():
             return ("late ends",)
-        case Weather():
+        case Lossy():
             return "dropped", "repeated", "straggled"
-        case Meddled(how=Meddling.DROP_REPLY):
+        case RpcFault(how=RpcFaultKind.DROP_REPLY):
             return ("unanswered",)
-        case Meddled(how=how):
+        case RpcFault(how=how):
             return (how.value,)
         case _:
             assert_never(condition)

@@ -14,8 +14,8 @@ from hearsay.system_under_test.conditions import (
     Condition,
     Cut,
     Flapping,
-    Meddled,
-    Meddling,
+    RpcFault,
+    RpcFaultKind,
     drawn_latency,
     fate_of_request,
 )
@@ -256,14 +256,14 @@ class SimulatedNetwork:
         waiting = list(impairment.waiting)
         if fate != UNHARMED:
             assert fate.how is not None, "a request that a fault hit must record how it was hit"
-            route.did[fate.how.value] += fate.how is not Meddling.DROP_REPLY
+            route.did[fate.how.value] += fate.how is not RpcFaultKind.DROP_REPLY
         if fate.status:
             self._scheduler.at(now + 2 * route.base, self._fail, message)
-        elif fate.how is Meddling.REORDER:
+        elif fate.how is RpcFaultKind.REORDER:
             impairment.waiting.append(message)
             self._scheduler.at(now + OVERTAKEN_MAX_NS, self._wait_no_more, (route, message))
         elif not fate.lost:
-            if fate.how is Meddling.DROP_REPLY:
+            if fate.how is RpcFaultKind.DROP_REPLY:
                 self._unanswered.add((message.source, message.target, message.request))
             if type(message.body) not in FROM_CLIENTS:
                 copies = max(copies, fate.copies)
@@ -391,7 +391,7 @@ class SimulatedNetwork:
         """
         for link in links:
             drops = any(
-                isinstance(condition, Meddled) and condition.how is Meddling.DROP_REPLY
+                isinstance(condition, RpcFault) and condition.how is RpcFaultKind.DROP_REPLY
                 for condition in self._routes[link.source][link.target].conditions
             )
             self._routes[link.target][link.source].watch(drops)

@@ -15,13 +15,13 @@ from hearsay.system_under_test.conditions import (
     Distribution,
     Flapping,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -111,7 +111,7 @@ FAIR: Final = MessageOdds()
 class Impairment:
     """The combined effect of a route's conditions, except for those that ``Route`` holds itself.
 
-    ``Route`` itself handles the common conditions: ``Cut``, ``Weather`` (random loss, duplication
+    ``Route`` itself handles the common conditions: ``Cut``, ``Lossy`` (random loss, duplication
     and delay), and the first ``Slow`` whose delay is uniformly distributed.
 
     Attributes:
@@ -148,7 +148,7 @@ class Impairment:
         self.admitted: dict[str, None] = {}
         self.deserted: frozenset[str] = frozenset()
         self.slow_close_ns = 0
-        self.meddled: tuple[Meddled, ...] = ()
+        self.meddled: tuple[RpcFault, ...] = ()
         self.waiting: list[Message] = []
 
     def admits(self, source: str) -> bool:
@@ -252,15 +252,15 @@ class Route:
         before = self.impairment
         self.cut = self.bursting
         self.extra = self.extra_jitter = 0
-        weathers: list[Weather] = []
+        lossy: list[Lossy] = []
         impairment = Impairment()
         plain = True
         for condition in self.conditions:
             match condition:
                 case Cut():
                     self.cut = True
-                case Weather():
-                    weathers.append(condition)
+                case Lossy():
+                    lossy.append(condition)
                 case Slow(distribution=Distribution.UNIFORM) if not self.extra:
                     self.extra, self.extra_jitter = condition.latency_ns, condition.jitter_ns
                 case Flapping():
@@ -268,11 +268,11 @@ class Route:
                 case _:
                     plain = False
                     _add(impairment, condition, before, connected)
-        self.weather = _together(weathers, self._own_weather)
+        self.weather = _together(lossy, self._own_weather)
         self.impairment = None if plain else impairment
         self.is_plain = (
             plain
-            and not (self.cut or self.extra or weathers or self.is_watched)
+            and not (self.cut or self.extra or lossy or self.is_watched)
             and self.weather.is_fair
         )
 
@@ -300,7 +300,7 @@ class Route:
 
 def _add(
     impairment: Impairment,
-    condition: Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Meddled,
+    condition: Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | RpcFault,
     before: Impairment | None,
     connected: Iterable[str],
 ) -> None:
@@ -330,16 +330,16 @@ def _add(
             most = min(most, impairment.connections_max or most)
             impairment.connections_max = most
             impairment.admitted = dict.fromkeys(list(admitted)[:most])
-        case Meddled():
+        case RpcFault():
             impairment.meddled += (condition,)
-            if before is not None and condition.how is Meddling.REORDER:
+            if before is not None and condition.how is RpcFaultKind.REORDER:
                 impairment.waiting = before.waiting
         case _:
             assert_never(condition)
 
 
-def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
-    """Merge the loss, duplication and delay probabilities of several ``Weather`` conditions.
+def _together(imposed: list[Lossy], own: MessageOdds) -> MessageOdds:
+    """Merge the loss, duplication and delay probabilities of several ``Lossy`` conditions.
 
     If none is imposed, return ``own``, the link's default probabilities.
     """
@@ -349,7 +349,7 @@ def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
         (one,) = imposed
         return MessageOdds(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
     return MessageOdds(
-        loss=1 - math.prod(1 - weather.loss for weather in imposed),
-        duplication=1 - math.prod(1 - weather.duplication for weather in imposed),
-        straggling=1 - math.prod(1 - weather.straggling for weather in imposed),
+        loss=1 - math.prod(1 - lossy.loss for lossy in imposed),
+        duplication=1 - math.prod(1 - lossy.duplication for lossy in imposed),
+        straggling=1 - math.prod(1 - lossy.straggling for lossy in imposed),
     )

@@ -98,7 +98,7 @@ def test_each_anomaly_is_found_and_named(kind: str) -> None:
 
 
 @pytest.mark.parametrize("what", RIGHT)
-def test_what_a_log_may_do_is_no_anomaly(what: str) -> None:
+def test_permitted_log_behaviour_is_no_anomaly(what: str) -> None:
     assert isinstance(judged(RIGHT[what]), Valid)
 
 

@@ -11,7 +11,7 @@ from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.notation import parse_history
-from hearsay.judging.question import CheckOptions, question_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 
 BAD = [
     (
@@ -119,26 +119,26 @@ def judged(checker: Checker, text: str, budget: Budget | None = None) -> Verdict
 
 
 @pytest.mark.parametrize(("workload", "kind", "text"), BAD)
-def test_what_a_peer_forbids_is_invalid(workload: str, kind: str, text: str) -> None:
-    verdict = judged(question_of(CheckOptions(workload=workload)).checkers[0], text)
+def test_history_that_a_peer_forbids_is_invalid(workload: str, kind: str, text: str) -> None:
+    verdict = judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Invalid), verdict
     assert {anomaly.kind for anomaly in verdict.anomalies} == {kind}
 
 
 @pytest.mark.parametrize(("workload", "text"), GOOD)
-def test_what_a_peer_allows_is_valid(workload: str, text: str) -> None:
-    verdict = judged(question_of(CheckOptions(workload=workload)).checkers[0], text)
+def test_history_that_a_peer_allows_is_valid(workload: str, text: str) -> None:
+    verdict = judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Valid), verdict
 
 
 @pytest.mark.parametrize(("workload", "text"), UNDECIDED)
-def test_what_cannot_be_told_is_unknown(workload: str, text: str) -> None:
+def test_undecidable_history_is_unknown(workload: str, text: str) -> None:
     assert isinstance(
-        judged(question_of(CheckOptions(workload=workload)).checkers[0], text), Inconclusive
+        judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text), Inconclusive
     )
 
 
-def test_what_was_left_out_is_told_with_its_reason() -> None:
+def test_omission_is_reported_with_its_reason() -> None:
     text = "0: txn { read a; read b } -> 5 | 5\n0: read a -> 5\n0: txn { read a; write b 1 } -> 5"
     verdict = judged(BankChecker(total=10), text)
     assert isinstance(verdict, Valid)

@@ -147,7 +147,7 @@ def test_a_broken_guarantee_is_found_and_explained(guarantee: str) -> None:
 
 
 @pytest.mark.parametrize("what", RIGHT)
-def test_what_a_watch_may_do_is_no_anomaly(what: str) -> None:
+def test_permitted_watch_behaviour_is_no_anomaly(what: str) -> None:
     assert isinstance(judged(RIGHT[what]), Valid)
 
 

@@ -18,7 +18,7 @@ from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, R
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos
-from hearsay.judging.question import CheckOptions, question_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from tests.ops import op_of
 
 GOOD = {
@@ -199,7 +199,7 @@ STRICT: Mapping[str, Checker] = {
 
 
 def judged(workload: str, text: str) -> Verdict:
-    checker = STRICT.get(workload) or question_of(CheckOptions(workload=workload)).checkers[0]
+    checker = STRICT.get(workload) or check_spec_of(CheckOptions(workload=workload)).checkers[0]
     return checker.check(parse_history(text), Budget())
 
 
@@ -458,15 +458,15 @@ ENDED_EARLY = {
 @pytest.mark.parametrize("name", ENDED_EARLY)
 def test_nothing_is_lost_before_clients_have_looked_for_it(name: str) -> None:
     # An interrupted run has no final reads, so a missing element may only be a replica's lag.
-    checker = question_of(CheckOptions(workload=name)).checkers[0]
+    checker = check_spec_of(CheckOptions(workload=name)).checkers[0]
     history = parse_history(ENDED_EARLY[name])
     for last_reads_from, expected in ((Nanos(0), True), (Nanos(2), True), (FOREVER, False)):
         verdict = checker.check(replace(history, last_reads_from=last_reads_from), Budget())
         assert isinstance(verdict, Invalid) == expected, last_reads_from
 
 
-def test_what_is_added_while_a_set_is_read_for_the_last_time_may_be_missing() -> None:
-    checker = question_of(CheckOptions(workload="set")).checkers[0]
+def test_element_added_during_the_final_read_may_be_missing() -> None:
+    checker = check_spec_of(CheckOptions(workload="set")).checkers[0]
     history = parse_history("0: add s 1 [0, 1]\n1: read s -> [1] [2, 9]\n0: add s 2 [3, 4]")
     verdict = checker.check(history, Budget())
     assert isinstance(verdict, Valid)

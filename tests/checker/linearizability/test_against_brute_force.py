@@ -10,7 +10,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.explanation.minimal import minimal_part
-from hearsay.checker.linearizability.search.search import Stuck, search
+from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Failed, Ok, Value
 from hearsay.histories.history import History
@@ -46,15 +46,19 @@ def test_the_verdict_is_that_of_the_definition(
         history = make(rng, shape)
         expected = is_linearizable(history.ops, MODEL)
         found = search(history.ops, MODEL, Budget(), traced=True)
-        assert isinstance(found, Linearizable if expected else Stuck), print_history(history)
+        assert isinstance(found, Linearizable if expected else SearchCounterexample), print_history(
+            history
+        )
         plain = search(history.ops, MODEL, Budget(), looks_ahead=False)
-        assert isinstance(plain, Linearizable if expected else Stuck), print_history(history)
+        assert isinstance(plain, Linearizable if expected else SearchCounterexample), print_history(
+            history
+        )
         linearizable += expected
         if isinstance(found, Linearizable):
             assert is_linearization(found.order().tolist(), history.ops, MODEL), print_history(
                 history
             )
-        elif isinstance(found, Stuck):
+        elif isinstance(found, SearchCounterexample):
             require_minimal(history, minimal_part(history.ops, found, MODEL, Budget()).ops)
     if make is correct_history:
         assert linearizable == histories, "a correct register raised an alarm"

@@ -10,18 +10,23 @@ from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
 from hearsay.checker.linearizability.search.compiled.overdrawn import NOBODY, overdrawn
-from hearsay.checker.linearizability.search.compiled.refuted import Refuted
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.search import Stuck, _Entry, _Search, search
+from hearsay.checker.linearizability.search.search import (
+    SearchCounterexample,
+    _Entry,
+    _Search,
+    search,
+)
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Ok, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import Nanos, Op, ProcessId, changed
+from hearsay.histories.op import Nanos, Op, ProcessId, replace_fields
 from tests.checker.oracle import is_linearizable
 from tests.ops import crashed, late_reads
 
@@ -42,15 +47,15 @@ def few_answered(rng: random.Random) -> list[Op]:
     )
     if rng.random() < 0.5:
         until = Nanos(answers[0].completed + rng.randrange(8))
-        answers[0] = changed(
+        answers[0] = replace_fields(
             answers[0], process=ProcessId(20_000), call=call(), outcome=Ok((1,)), completed=until
         )
     ops = [
-        changed(op, invoked=Nanos(10_000 + rng.randrange(8))) if rng.random() < 0.3 else op
+        replace_fields(op, invoked=Nanos(10_000 + rng.randrange(8))) if rng.random() < 0.3 else op
         for op in ops
     ]
     ordered = sorted([*ops, *answers], key=lambda op: op.invoked)
-    return [changed(op, index=index) for index, op in enumerate(ordered)]
+    return [replace_fields(op, index=index) for index, op in enumerate(ordered)]
 
 
 def test_the_search_says_what_the_definition_says(histories: int) -> None:
@@ -60,14 +65,14 @@ def test_the_search_says_what_the_definition_says(histories: int) -> None:
         ops = few_answered(rng)
         expected = is_linearizable(ops, MODEL)
         found = search_window(ops, MODEL, Budget())
-        assert isinstance(found, Linearizable if expected else Stuck), print_history(
+        assert isinstance(found, Linearizable if expected else SearchCounterexample), print_history(
             History.of(ops)
         )
         bad += not expected
     assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"
 
 
-def test_what_counting_rules_out_has_no_linearization(histories: int) -> None:
+def test_history_that_counting_rules_out_has_no_linearization(histories: int) -> None:
     rng = random.Random(6)
     ruled_out = 0
     for _ in range(histories):
@@ -101,7 +106,7 @@ def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     round_about: list[int | None] = [value for _ in range(6) for value in (3, 2, 1, 0)]
     history = [*ops, *late_reads([*round_about, 9], len(ops))]
     answer = decide(encode(history, MODEL).operations, Budget(), traced=True)
-    assert isinstance(answer, Refuted)
+    assert isinstance(answer, CompiledCounterexample)
     assert answer.row == len(history) - 1
     assert answer.configurations < 1_000
 

@@ -18,7 +18,7 @@ from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.guess import guess_order
-from hearsay.checker.linearizability.search.search import Stuck
+from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.linearizability.witness import verify
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.notation import describe_call, print_history
@@ -47,10 +47,10 @@ class Remembered:
 
     def step(self, state: Any, call: Call, outcome: Ok | None) -> Any | Inconsistent:
         # Equal calls may still differ, because 1 == True.
-        question = state, describe_call(call), outcome
-        after = self._known.get(question)
+        spec = state, describe_call(call), outcome
+        after = self._known.get(spec)
         if after is None:
-            after = self._known[question] = self._model.step(state, call, outcome)
+            after = self._known[spec] = self._model.step(state, call, outcome)
         return after
 
 
@@ -72,7 +72,9 @@ def test_the_searches_say_what_the_definition_says(
             monkeypatch.setattr(engine, "GUESSES_PER_OP", guesses)
             monkeypatch.setattr(engine, "WORK", work)
             found = search_window(history.ops, model, Budget())
-            assert isinstance(found, Linearizable if expected else Stuck), print_history(history)
+            assert isinstance(found, Linearizable if expected else SearchCounterexample), (
+                print_history(history)
+            )
         if (order := guess_order(history.ops, model, Budget())) is not None:
             assert verify(history.ops, model, order) is None, print_history(history)
             guessed += 1

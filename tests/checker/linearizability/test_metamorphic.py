@@ -14,7 +14,7 @@ from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed
+from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, replace_fields
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
@@ -27,7 +27,7 @@ def renumbered(ops: list[Op]) -> History:
     """Make a history with one process per op, so that a test may move ops freely in time."""
     ops.sort(key=lambda op: op.invoked)
     return History.of(
-        changed(op, index=number, process=ProcessId(number)) for number, op in enumerate(ops)
+        replace_fields(op, index=number, process=ProcessId(number)) for number, op in enumerate(ops)
     )
 
 
@@ -36,7 +36,7 @@ def without_an_unknown(rng: random.Random, history: History) -> History:
     unknown = [op for op in ops if isinstance(op.outcome, Indeterminate)]
     if unknown:
         ops.remove(rng.choice(unknown))
-    return History.of(changed(op, index=number) for number, op in enumerate(ops))
+    return History.of(replace_fields(op, index=number) for number, op in enumerate(ops))
 
 
 def with_other_processes(rng: random.Random, history: History) -> History:
@@ -44,7 +44,7 @@ def with_other_processes(rng: random.Random, history: History) -> History:
     shuffled = names[:]
     rng.shuffle(shuffled)
     others = dict(zip(names, shuffled, strict=True))
-    return History.of(changed(op, process=others[op.process]) for op in history.ops)
+    return History.of(replace_fields(op, process=others[op.process]) for op in history.ops)
 
 
 def widened(rng: random.Random, history: History) -> History:
@@ -52,7 +52,7 @@ def widened(rng: random.Random, history: History) -> History:
     for op in history.ops:
         began = Nanos(max(0, op.invoked - rng.randrange(3000)))
         ended = op.completed if op.completed == FOREVER else op.completed + rng.randrange(3000)
-        ops.append(changed(op, invoked=began, completed=Nanos(ended)))
+        ops.append(replace_fields(op, invoked=began, completed=Nanos(ended)))
     return renumbered(ops)
 
 
@@ -62,7 +62,7 @@ def doubted(rng: random.Random, history: History) -> History:
     answered = [at for at, op in enumerate(ops) if isinstance(op.outcome, Ok)]
     if answered:
         at = rng.choice(answered)
-        ops[at] = changed(ops[at], outcome=Indeterminate("lost"), completed=FOREVER)
+        ops[at] = replace_fields(ops[at], outcome=Indeterminate("lost"), completed=FOREVER)
     return renumbered(ops)
 
 

@@ -16,7 +16,7 @@ from hearsay.checker.linearizability.explanation.dependencies import dependencie
 from hearsay.checker.linearizability.explanation.minimal import minimal_part
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.look_ahead_in_orders import with_look_ahead
-from hearsay.checker.linearizability.search.search import Stuck, search
+from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
 from hearsay.histories.op import Op
@@ -54,15 +54,19 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
         require(history, model, search_window(history.ops, model, Budget(), traced=True), expected)
         knowing = with_look_ahead(model, history.ops)
         require(history, model, search(history.ops, knowing, Budget(), traced=True), expected)
-        if isinstance(found, Stuck) and isinstance(plain, Stuck):
+        if isinstance(found, SearchCounterexample) and isinstance(plain, SearchCounterexample):
             require_minimal(history, model, minimal_part(history.ops, found, model, Budget()).ops)
             first = minimal_part(history.ops, plain, model, Budget(), is_first=True).ops
             assert not is_linearizable(first, model), print_history(history)
     assert min(of_each_sort) > histories / 20, "the histories must be of both sorts"
 
 
-def require(history: History, model: Model[Any], found: Answer[Stuck], expected: bool) -> None:
-    assert isinstance(found, Linearizable if expected else Stuck), print_history(history)
+def require(
+    history: History, model: Model[Any], found: Answer[SearchCounterexample], expected: bool
+) -> None:
+    assert isinstance(found, Linearizable if expected else SearchCounterexample), print_history(
+        history
+    )
     if isinstance(found, Linearizable):
         assert is_linearization(found.order().tolist(), history.ops, model), print_history(history)
 
@@ -111,16 +115,16 @@ def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int
     model = vocabulary.model(name)
     rng = random.Random(f"stuck {name}")
     shape = Shape(ops=20, processes=4, unknown=0.05)
-    stuck = 0
+    counterexample = 0
     for _ in range(histories // 3):
         history = random_history(rng, shape, vocabulary, model, 0.05)
         slow = search(history.ops, model, Budget(), looks_ahead=False)
         fast = search_window(history.ops, model, Budget(), looks_ahead=False)
         assert type(slow) is type(fast), print_history(history)
-        if isinstance(slow, Stuck) and isinstance(fast, Stuck):
-            stuck += 1
+        if isinstance(slow, SearchCounterexample) and isinstance(fast, SearchCounterexample):
+            counterexample += 1
             assert (slow.op, slow.explained) == (fast.op, fast.explained), print_history(history)
             states = {end.state for end in fast.dead_ends}
             assert states <= {end.state for end in slow.dead_ends}, print_history(history)
             assert states or not fast.all_ends, print_history(history)
-    assert stuck
+    assert counterexample

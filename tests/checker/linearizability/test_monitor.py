@@ -44,17 +44,17 @@ def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, 
     most, found = 0, []
     for at, is_outcome, op in events_of(history):
         if is_outcome:
-            found.append(monitor.completed(op.process, op.outcome, at))
+            found.append(monitor.record_completion(op.process, op.outcome, at))
         else:
-            found.append(monitor.invoked(op.process, op.call, at))
-        most = max(most, monitor.kept())
+            found.append(monitor.record_invocation(op.process, op.call, at))
+        most = max(most, monitor.count_kept())
     # One more call, after all others, lets the monitor judge the last answers.
-    found.append(monitor.invoked(ProcessId(0), history.ops[0].call, FOREVER))
+    found.append(monitor.record_invocation(ProcessId(0), history.ops[0].call, FOREVER))
     return any(found), most
 
 
 @pytest.mark.parametrize("name", VOCABULARIES)
-def test_it_agrees_with_the_definition(name: str, histories: int) -> None:
+def test_monitor_agrees_with_the_definition(name: str, histories: int) -> None:
     vocabulary = VOCABULARIES[name]
     model: Model[Any] = vocabulary.model(name)
     rng = random.Random(f"monitor {name}")
@@ -72,23 +72,25 @@ def test_it_agrees_with_the_definition(name: str, histories: int) -> None:
 
 def test_a_stale_read_is_reported_while_the_run_goes_on() -> None:
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
-    monitor.invoked(ProcessId(0), Write("x", 1), Nanos(1))
-    assert monitor.completed(ProcessId(0), Ok(), Nanos(2)) is None
-    monitor.invoked(ProcessId(1), Read("x"), Nanos(3))
-    assert monitor.completed(ProcessId(1), Ok((None,)), Nanos(4)) is None, "a call may begin now"
-    anomaly = monitor.invoked(ProcessId(0), Write("y", 1), Nanos(5))
+    monitor.record_invocation(ProcessId(0), Write("x", 1), Nanos(1))
+    assert monitor.record_completion(ProcessId(0), Ok(), Nanos(2)) is None
+    monitor.record_invocation(ProcessId(1), Read("x"), Nanos(3))
+    assert monitor.record_completion(ProcessId(1), Ok((None,)), Nanos(4)) is None, (
+        "a call may begin now"
+    )
+    anomaly = monitor.record_invocation(ProcessId(0), Write("y", 1), Nanos(5))
     assert anomaly is not None
     assert anomaly.evidence == (1,)
     assert "the register held 1" in anomaly.details[0]
 
 
-def test_what_a_call_in_flight_may_still_explain_is_not_reported() -> None:
+def test_monitor_does_not_report_what_a_call_in_flight_may_still_explain() -> None:
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
-    monitor.invoked(ProcessId(0), Write("x", 1), Nanos(1))
-    monitor.invoked(ProcessId(1), Read("x"), Nanos(2))
-    assert monitor.completed(ProcessId(1), Ok((1,)), Nanos(3)) is None
-    assert monitor.completed(ProcessId(0), Indeterminate("timed out"), Nanos(9)) is None
-    assert monitor.invoked(ProcessId(1), Read("x"), Nanos(10)) is None
+    monitor.record_invocation(ProcessId(0), Write("x", 1), Nanos(1))
+    monitor.record_invocation(ProcessId(1), Read("x"), Nanos(2))
+    assert monitor.record_completion(ProcessId(1), Ok((1,)), Nanos(3)) is None
+    assert monitor.record_completion(ProcessId(0), Indeterminate("timed out"), Nanos(9)) is None
+    assert monitor.record_invocation(ProcessId(1), Read("x"), Nanos(10)) is None
 
 
 def test_memory_is_bounded_by_what_is_open() -> None:
@@ -111,6 +113,6 @@ def test_a_spent_budget_gives_a_key_up() -> None:
 
 def test_a_foreign_call_is_an_error() -> None:
     with pytest.raises(ForeignCall):
-        LinearizabilityMonitor(CasRegister(), Budget()).invoked(
+        LinearizabilityMonitor(CasRegister(), Budget()).record_invocation(
             ProcessId(0), Dequeue("x"), Nanos(1)
         )

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.base import Model
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.near_linear.base import Clash
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.linearizability.near_linear.choose import MODELS, dispatch, dispatch_all
 from hearsay.checker.linearizability.witness import verify
 from hearsay.histories.call import Scalar
@@ -64,7 +64,7 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
             _require_right(history, answer, subject.model)
             counts[type(answer).__name__] += 1
     assert counts["Linearizable"] > histories_max // 10, counts
-    assert counts["Clash"] > histories_max // 25, counts
+    assert counts["PatternCounterexample"] > histories_max // 25, counts
 
 
 @pytest.mark.parametrize("name", SUBJECTS)
@@ -75,7 +75,7 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
     for _ in range(4):
         history = correct_history(rng, shape, SUBJECTS[name])
         (answer,) = _answers([history], name)
-        assert not isinstance(answer, Clash), answer
+        assert not isinstance(answer, PatternCounterexample), answer
         if isinstance(answer, Linearizable):
             decided += 1
             order = answer.order().tolist()
@@ -83,7 +83,7 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
     assert decided or name in {"queue", "stack", "priority-queue", "unordered-queue", "sums"}
 
 
-def _answers(batch: Sequence[History], name: str) -> list[Answer[Clash]]:
+def _answers(batch: Sequence[History], name: str) -> list[Answer[PatternCounterexample]]:
     """Judge all histories in one pass, combined into one in which each has a separate key.
 
     Each answer refers to operations by their index in their own history.
@@ -99,12 +99,14 @@ def _answers(batch: Sequence[History], name: str) -> list[Answer[Clash]]:
     return [_in_history(of_key[f"h{number}"], columns.index) for number in range(len(batch))]
 
 
-def _in_history(answer: Answer[Clash], index: Int64s) -> Answer[Clash]:
+def _in_history(
+    answer: Answer[PatternCounterexample], index: Int64s
+) -> Answer[PatternCounterexample]:
     match answer:
         case Linearizable():
             return Linearizable(lambda: index[answer.order()])
-        case Clash(evidence=evidence, core=core, hint=hint):
-            return Clash(
+        case PatternCounterexample(evidence=evidence, core=core, hint=hint):
+            return PatternCounterexample(
                 evidence=tuple(index[list(evidence)].tolist()),
                 core=tuple(index[list(core)].tolist()),
                 hint=hint,
@@ -115,12 +117,14 @@ def _in_history(answer: Answer[Clash], index: Int64s) -> Answer[Clash]:
             assert_never(answer)
 
 
-def _require_right(history: History, answer: Answer[Clash], model: Model[Any]) -> None:
+def _require_right(
+    history: History, answer: Answer[PatternCounterexample], model: Model[Any]
+) -> None:
     match answer:
         case Linearizable():
             problem = verify(history.ops, model, answer.order().tolist())
             assert problem is None, f"{problem}\n{print_history(history)}"
-        case Clash(evidence=evidence, core=core):
+        case PatternCounterexample(evidence=evidence, core=core):
             assert not is_linearizable(history.ops, model), print_history(history)
             assert set(core) <= set(evidence)
             part = [history.ops[at] for at in evidence]
@@ -154,8 +158,8 @@ def test_values_of_other_types_are_other_elements(name: str) -> None:
     wrong = parse_history(lines + "0: read k -> [1, 1] [4, 5]\n")
     early = parse_history(lines + "2: read k -> [true] [0, 3]\n")
     assert isinstance(dispatch(right.columns(), name), Linearizable)
-    assert isinstance(dispatch(wrong.columns(), name), Clash)
-    assert isinstance(dispatch(early.columns(), name), Clash)
+    assert isinstance(dispatch(wrong.columns(), name), PatternCounterexample)
+    assert isinstance(dispatch(early.columns(), name), PatternCounterexample)
 
 
 def test_one_key_is_judged_like_many() -> None:
@@ -165,7 +169,7 @@ def test_one_key_is_judged_like_many() -> None:
         one = dispatch(history.columns(), "register")
         (many,) = _answers([history], "register")
         assert type(one) is type(many)
-        if isinstance(one, Clash):
+        if isinstance(one, PatternCounterexample):
             assert one == many
 
 
@@ -173,12 +177,16 @@ def test_one_key_is_judged_like_many() -> None:
     ("initial", "model", "applies"),
     [(3, "queue", False), ("a", "counter", False), (7, "register", True), (None, "no such", False)],
 )
-def test_what_no_algorithm_covers_is_left_alone(initial: Scalar, model: str, applies: bool) -> None:
+def test_history_that_no_algorithm_covers_is_left_alone(
+    initial: Scalar, model: str, applies: bool
+) -> None:
     columns = to_columns(())
     assert isinstance(dispatch(columns, model, initial), Linearizable) is applies
 
 
-@pytest.mark.parametrize(("first", "expected"), [('"10"', Linearizable), ('"9"', Clash)])
+@pytest.mark.parametrize(
+    ("first", "expected"), [('"10"', Linearizable), ('"9"', PatternCounterexample)]
+)
 def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: type) -> None:
     puts = '0: enqueue q "9": ok [0, 1]\n0: enqueue q "10": ok [2, 3]\n'
     history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
@@ -189,18 +197,18 @@ def test_appends_may_produce_the_initial_text_again() -> None:
     history = parse_history(
         '0: write x "a" [0, 1]\n0: append x "b" [2, 3]\n0: read x -> "ab" [4, 5]'
     )
-    assert not isinstance(dispatch(history.columns(), "kv", "ab"), Clash)
+    assert not isinstance(dispatch(history.columns(), "kv", "ab"), PatternCounterexample)
 
 
 @pytest.mark.parametrize(
     ("pieces", "read", "expected"),
     [
         (("2,", "12,"), "2,12,", Linearizable),
-        (("2,", "12,"), "12,2,", Clash),
-        (("2,", "12,"), "2,112,", Clash),
+        (("2,", "12,"), "12,2,", PatternCounterexample),
+        (("2,", "12,"), "2,112,", PatternCounterexample),
         (("a", "b", "ab"), "abab", Undecided),
         (("a", "a", "b"), "aab", Undecided),
-        (("a", "a", "b"), "aa", Clash),
+        (("a", "a", "b"), "aa", PatternCounterexample),
     ],
 )
 def test_a_text_is_decided_if_it_is_stale_or_has_only_one_composition(

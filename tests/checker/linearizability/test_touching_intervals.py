@@ -8,7 +8,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.search import Stuck, search
+from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
@@ -68,7 +68,7 @@ def test_both_searches_agree_where_intervals_touch(histories: int) -> None:
     for _ in range(20 * histories):
         history = touching_history(rng)
         slow = search(history.ops, MODEL, Budget())
-        assert isinstance(slow, Linearizable | Stuck)
+        assert isinstance(slow, Linearizable | SearchCounterexample)
         fast = search_window(history.ops, MODEL, Budget())
         assert type(fast) is type(slow), print_history(history)
         of_each_sort[isinstance(slow, Linearizable)] += 1

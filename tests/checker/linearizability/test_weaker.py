@@ -231,7 +231,7 @@ def test_two_keys_may_be_bad_together_only() -> None:
     assert anomaly.details[0].endswith("is next in its process, but is impossible in the state 1")
 
 
-def test_what_sequential_consistency_does_not_forbid_is_no_evidence() -> None:
+def test_order_that_sequential_consistency_allows_is_no_evidence() -> None:
     history = parse_history(
         """
         2: write z 5     [0, 1]

@@ -18,7 +18,7 @@ from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import stretch
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.search import Stuck, search
+from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
@@ -74,7 +74,7 @@ def test_more_than_sixty_four_operations_at_once() -> None:
     assert isinstance(found, Linearizable)
     assert is_linearization(found.order().tolist(), ops, MODEL)
     again = op_of(154, 1000, Read("x"), Ok((149,)), (2000, 2001))
-    assert isinstance(search_window([*ops, again], MODEL, Budget()), Stuck)
+    assert isinstance(search_window([*ops, again], MODEL, Budget()), SearchCounterexample)
 
 
 def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
@@ -86,7 +86,7 @@ def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     changes = [at for at in range(1, 500) if values[at] != values[at - 1]]
     assert len(changes) > 390
     budget = Budget(states_max=2_000)
-    assert isinstance(search_window(ops, MODEL, budget), Stuck)
+    assert isinstance(search_window(ops, MODEL, budget), SearchCounterexample)
     few = [*writes, *late_reads(values[:250], 400)]
     assert isinstance(search_window(few, MODEL, budget), Linearizable)
 
@@ -193,7 +193,7 @@ def test_a_bad_stretch_is_bad_far_into_a_wide_history() -> None:
         for number, (call, outcome) in enumerate(calls)
     ]
     found = search_window([*history.ops, *bad], MODEL, Budget())
-    assert isinstance(found, Stuck)
+    assert isinstance(found, SearchCounterexample)
     assert found.op.index > 2900
 
 
@@ -223,7 +223,7 @@ def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: i
         found = search_window(ops, MODEL, Budget(), traced=True, looks_ahead=False)
         exact = search(ops, MODEL, Budget(), looks_ahead=False)
         assert type(found) is type(exact)
-        if isinstance(found, Stuck) and isinstance(exact, Stuck):
+        if isinstance(found, SearchCounterexample) and isinstance(exact, SearchCounterexample):
             assert (found.op, found.explained) == (exact.op, exact.explained)
             states = {end.state for end in exact.dead_ends}
             assert {end.state for end in found.dead_ends} <= states
@@ -232,22 +232,22 @@ def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: i
 
 
 @pytest.mark.usefixtures("_narrow")
-def test_what_a_stretch_shows_is_bad_by_itself_and_small(histories: int) -> None:
+def test_evidence_from_a_stretch_is_bad_by_itself_and_small(histories: int) -> None:
     rng = random.Random(79)
     shown = 0
     # Try at least 40 histories, because few contain a stretch that proves a violation.
     for _ in range(max(40, histories // 4)):
         history = wide_and_bad(rng)
         found = search_window(history.ops, MODEL, Budget())
-        if not isinstance(found, Stuck) or found.nearby is None:
+        if not isinstance(found, SearchCounterexample) or found.nearby is None:
             continue
         shown += 1
-        reduced, stuck = minimal_stretch(found.nearby, history.ops, MODEL, Budget())
-        assert stuck is not None
-        assert isinstance(search(reduced.ops, MODEL, Budget()), Stuck)
+        reduced, counterexample = minimal_stretch(found.nearby, history.ops, MODEL, Budget())
+        assert counterexample is not None
+        assert isinstance(search(reduced.ops, MODEL, Budget()), SearchCounterexample)
         assert len(reduced.ops) <= len(found.nearby.ops)
-        told = explain("k0", history, found, MODEL, Budget())
-        assert told.evidence == tuple(op.index for op in reduced.ops)
+        explanation = explain("k0", history, found, MODEL, Budget())
+        assert explanation.evidence == tuple(op.index for op in reduced.ops)
     assert shown > histories / 100, "else nothing of this was tested"
 
 
@@ -264,5 +264,5 @@ def test_the_elements_of_a_set_share_a_search(
     searches = Mock(wraps=DepthFirst)
     monkeypatch.setattr(engine, "DepthFirst", searches)
     found = search_window(history.ops, SetModel(), Budget())
-    assert (found.op.index if isinstance(found, Stuck) else None) == wrong
+    assert (found.op.index if isinstance(found, SearchCounterexample) else None) == wrong
     assert searches.call_count <= (1 if wrong is None else 13)

@@ -112,14 +112,14 @@ def first_refusal(name: str, initial: Scalar, script: Script) -> int | None:
 
 
 @pytest.mark.parametrize(("name", "initial", "script"), ALLOWED, ids=[each[0] for each in ALLOWED])
-def test_what_the_model_allows(name: str, initial: Scalar, script: Script) -> None:
+def test_model_allows_legal_histories(name: str, initial: Scalar, script: Script) -> None:
     assert first_refusal(name, initial, script) is None
 
 
 @pytest.mark.parametrize(
     ("name", "initial", "script"), FORBIDDEN, ids=[each[0] for each in FORBIDDEN]
 )
-def test_what_the_model_forbids(name: str, initial: Scalar, script: Script) -> None:
+def test_model_forbids_illegal_histories(name: str, initial: Scalar, script: Script) -> None:
     assert first_refusal(name, initial, script) == len(script) - 1
 
 

@@ -54,7 +54,7 @@ def test_a_step_that_does_not_fit_says_why(
     assert MODEL.step(state, call, outcome) == Inconsistent(reason)
 
 
-def test_what_observes_only() -> None:
+def test_model_knows_which_operations_only_observe() -> None:
     assert MODEL.observes_only(Read("x"), None)
     assert MODEL.observes_only(CAS, Ok((3,)))
     assert MODEL.observes_only(CAS, Ok((True,)))

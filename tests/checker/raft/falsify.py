@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import (
 E = TypeVar("E", bound=TraceEvent)
 
 Traces: TypeAlias = Mapping[str, Sequence[NodeEvent]]
-Told: TypeAlias = NodeEvent | tuple[NodeEvent, ...]
+Replacement: TypeAlias = NodeEvent | tuple[NodeEvent, ...]
 """The event or events that replace a real event when a trace is falsified."""
 
 
@@ -137,7 +137,7 @@ class Lie(Generic[E]):
 
     event: type[E]
     rule: Invariant | str
-    tell: Callable[[E, Moment], Told]
+    tell: Callable[[E, Moment], Replacement]
     fits: Callable[[E, Moment], object] = _always
 
 
@@ -145,13 +145,13 @@ class Lie(Generic[E]):
 class Falsified:
     """A run's traces in which one event was tampered with.
 
-    ``true`` is the original event. ``told`` holds the events put in its place: none if it was
-    deleted.
+    ``true`` is the original event. ``replacement`` holds the events put in its place: none if it
+    was deleted.
     """
 
     traces: Traces
     true: NodeEvent
-    told: tuple[NodeEvent, ...]
+    replacement: tuple[NodeEvent, ...]
 
 
 def falsify(lie: Lie[Any], run: Run, rng: random.Random) -> Falsified | None:
@@ -161,11 +161,11 @@ def falsify(lie: Lie[Any], run: Run, rng: random.Random) -> Falsified | None:
         try:
             if not lie.fits(event, moment):
                 continue
-            told = lie.tell(event, moment)
+            replacement = lie.tell(event, moment)
         except NoSuchEvent:
             continue
-        told = told if isinstance(told, tuple) else (told,)
+        replacement = replacement if isinstance(replacement, tuple) else (replacement,)
         events = run.traces[moment.node]
-        events = (*events[: moment.place], *told, *events[moment.place + 1 :])
-        return Falsified({**run.traces, moment.node: events}, event, told)
+        events = (*events[: moment.place], *replacement, *events[moment.place + 1 :])
+        return Falsified({**run.traces, moment.node: events}, event, replacement)
     return None

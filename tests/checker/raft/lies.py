@@ -27,10 +27,10 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteTold,
 )
-from tests.checker.raft.falsify import Lie, Moment, Told
+from tests.checker.raft.falsify import Lie, Moment, Replacement
 
 
-def omitted(event: NodeEvent, here: Moment) -> Told:
+def omitted(event: NodeEvent, here: Moment) -> Replacement:
     """Falsify the trace by deleting ``event``."""
     del event, here
     return ()
@@ -46,21 +46,24 @@ def was_needed(vote: VoteTold, here: Moment) -> bool:
     """Return whether the candidate would not have won without this vote."""
     voters = {
         there.node
-        for there, told in here.all(VoteTold)
-        if (told.term, told.candidate) == (vote.term, vote.candidate)
+        for there, sent_vote in here.all(VoteTold)
+        if (sent_vote.term, sent_vote.candidate) == (vote.term, vote.candidate)
     }
-    told = sum(
-        there.node == here.node and (told.term, told.candidate) == (vote.term, vote.candidate)
-        for there, told in here.all(VoteTold)
+    sent_vote = sum(
+        there.node == here.node
+        and (sent_vote.term, sent_vote.candidate) == (vote.term, vote.candidate)
+        for there, sent_vote in here.all(VoteTold)
     )
     won = any(
         led.role == "leader" and (led.term, there.node) == (vote.term, vote.candidate)
         for there, led in here.all(RoleChanged)
     )
-    return won and told == 1 and len(voters | {vote.candidate}) == len(here.run.traces) // 2 + 1
+    return (
+        won and sent_vote == 1 and len(voters | {vote.candidate}) == len(here.run.traces) // 2 + 1
+    )
 
 
-def commits_what_it_found(event: RoleChanged, here: Moment) -> Told:
+def commits_what_it_found(event: RoleChanged, here: Moment) -> Replacement:
     """Add a false event after an election: the new leader commits the entries that it inherited."""
     found = here.last(Persisted)
     return event, Committed(event.at, found.last_index, found.last_term, event.term)

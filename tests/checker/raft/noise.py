@@ -96,15 +96,15 @@ def _copy(rng: random.Random, node: Script, other: Script, wild: float) -> None:
         return
     if other.term > node.term:
         node.adopt(other.term)
-    ours, theirs = node.log, other.log
-    if ours == theirs[: len(ours)] or rng.random() < wild:
-        if len(theirs) > len(ours):
-            node.append(*theirs[len(ours)])
+    log, other_log = node.log, other.log
+    if log == other_log[: len(log)] or rng.random() < wild:
+        if len(other_log) > len(log):
+            node.append(*other_log[len(log)])
     elif other.last_term > node.last_term:
         same = 0
-        while same < min(len(ours), len(theirs)) and ours[same] == theirs[same]:
+        while same < min(len(log), len(other_log)) and log[same] == other_log[same]:
             same += 1
-        if same < len(ours):
+        if same < len(log):
             node.truncate(same + 1)
 
 

@@ -84,7 +84,7 @@ def test_a_leader_is_not_blamed_for_lacking_what_another_commits_without_a_major
     n0.commit_to(5, leads=True)
     verdict = combine([judge(n0, n1, n2)])
     assert isinstance(verdict, Invalid)
-    told = [(anomaly.kind, anomaly.nodes, anomaly.at) for anomaly in verdict.anomalies]
+    blamed = [(anomaly.kind, anomaly.nodes, anomaly.at) for anomaly in verdict.anomalies]
     first = n0.events[-2].at
-    assert told == [("commit rule", ("n0",), first), ("leader completeness", ("n0",), first)]
+    assert blamed == [("commit rule", ("n0",), first), ("leader completeness", ("n0",), first)]
     assert "committed entry 4 when only 1 of 3" in verdict.anomalies[0].explanation

@@ -36,7 +36,7 @@ def runs() -> tuple[Run, ...]:
     return tuple(Run(GOOD.run(seed).traces) for seed in SEEDS)
 
 
-def told(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
+def falsify_each(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
     """Falsify one event in each run, and return the first ``PLACES`` results.
 
     The argument ``says`` is a key of ``LIES`` or ``UNSEEN``, and selects the falsification. Runs
@@ -58,7 +58,7 @@ def test_the_true_traces_are_valid(runs: tuple[Run, ...]) -> None:
 def test_a_lie_is_found(says: str, runs: tuple[Run, ...]) -> None:
     rule = LIES[says].rule
     assert isinstance(rule, Invariant)
-    for falsified in told(says, runs):
+    for falsified in falsify_each(says, runs):
         anomaly = found(check_traces(falsified.traces, budget=Budget()), rule.kind)
         assert anomaly.at is not None
         assert anomaly.at >= falsified.true.at
@@ -66,7 +66,7 @@ def test_a_lie_is_found(says: str, runs: tuple[Run, ...]) -> None:
 
 @pytest.mark.parametrize("says", UNSEEN)
 def test_a_lie_that_no_invariant_can_see_passes(says: str, runs: tuple[Run, ...]) -> None:
-    for falsified in told(says, runs):
+    for falsified in falsify_each(says, runs):
         verdict = check_traces(falsified.traces, budget=Budget())
         assert isinstance(verdict, Valid), "it is seen now: move it from unseen_lies.py to lies.py"
 
@@ -79,9 +79,9 @@ def test_there_is_a_lie_about_every_field_of_every_event(runs: tuple[Run, ...]) 
         if field != "at"
     }
     for says in (*LIES, *UNSEEN):
-        for falsified in told(says, runs):
+        for falsified in falsify_each(says, runs):
             true = falsified.true
-            for event in falsified.told:
+            for event in falsified.replacement:
                 if type(event) is type(true):
                     missing -= {
                         (type(true).__name__, field)

@@ -32,9 +32,9 @@ def test_questions_about_prefixes_agree_with_walking_the_parents() -> None:
         prefixes.append(extend(parent, rng.randrange(3), rng.randrange(2), HERE)[0])
     for _ in range(3_000):
         one, other = rng.choice(prefixes), rng.choice(prefixes)
-        ours, theirs = path(one), path(other)
-        shared = [a for a, b in zip(ours, theirs, strict=False) if a is b]
+        one_path, other_path = path(one), path(other)
+        shared = [a for a, b in zip(one_path, other_path, strict=False) if a is b]
         assert common(one, other) is shared[-1]
-        assert holds(one, other) == (len(shared) == len(theirs))
-        index = rng.randrange(len(ours))
-        assert cut(one, index) is ours[index]
+        assert holds(one, other) == (len(shared) == len(other_path))
+        index = rng.randrange(len(one_path))
+        assert cut(one, index) is one_path[index]

@@ -85,10 +85,10 @@ def any_history(rng: random.Random, *, lists: bool) -> History:
             is_early = lists and rng.random() < 0.1
             held[key].append((*elements[-1:], *elements[:-1]) if is_early else elements)
         began = rng.randrange(40)
-        told = f" -> {' | '.join(answers)}" * bool(answers) + f" [{began}, {began + 9}]"
+        ending = f" -> {' | '.join(answers)}" * bool(answers) + f" [{began}, {began + 9}]"
         if rng.random() < 0.15:
-            told = f": unknown (lost) [{began}, ?]"
-        lines.append((began, f"txn {{ {'; '.join(texts)} }}{told}"))
+            ending = f": unknown (lost) [{began}, ?]"
+        lines.append((began, f"txn {{ {'; '.join(texts)} }}{ending}"))
     free: list[float] = []
     rows = []
     for began, line in sorted(lines):

@@ -94,7 +94,7 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
     )
 
 
-def test_what_speaks_against_either_order_is_told_if_neither_is_settled() -> None:
+def test_evidence_against_both_orders_is_given_if_neither_is_settled() -> None:
     (anomaly,) = broken(DISAGREEING, "strong-session-serializable").anomalies
     assert anomaly.details[6:9] == (
         "T1 and T2 wrote x, so one came before the other. But neither is possible:",

@@ -210,7 +210,7 @@ def test_a_correct_history_is_valid() -> None:
     assert verdict.note.endswith("; 3 of 5 transactions answered")
 
 
-def test_what_only_stronger_models_forbid_is_a_note() -> None:
+def test_anomaly_that_only_stronger_models_forbid_is_a_note() -> None:
     verdict = check(parse_history(WRITE_SKEW), models=["SI"])
     assert isinstance(verdict, Valid)
     assert "breaks repeatable-read, update-serializable and all" in verdict.note

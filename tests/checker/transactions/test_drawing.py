@@ -29,7 +29,7 @@ def test_a_cycle_is_drawn_with_its_transactions_and_dependencies() -> None:
     assert [svg] == list(draw(judgement.findings[0], judgement.words))
 
 
-def test_what_a_history_says_is_escaped() -> None:
+def test_drawing_escapes_the_text_of_a_history() -> None:
     evil = LISTS["write-skew"].replace(" x", ' "<script>"').replace("{ read y", "{ read y")
     judgement = judged(parse_history(evil), lists=True)
     (svg,) = draw(judgement.findings[0], judgement.words)
@@ -37,7 +37,7 @@ def test_what_a_history_says_is_escaped() -> None:
     assert any("<script>" in text for text in _texts(svg))
 
 
-def test_what_is_no_cycle_has_no_picture() -> None:
+def test_anomaly_without_a_cycle_has_no_picture() -> None:
     judgement = judged(parse_history(LISTS["garbage-read"]), lists=True)
     assert not list(draw(judgement.findings[0], judgement.words))
 

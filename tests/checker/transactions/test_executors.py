@@ -71,21 +71,21 @@ def test_a_database_keeps_what_it_promises_and_no_more(
         (ReadCommitted, "strong-read-committed"),
     ],
 )
-def test_what_is_rightly_assumed_of_registers_accuses_nobody_wrongly(
+def test_true_assumptions_about_registers_accuse_nobody_wrongly(
     database: type[Database], kept: str
 ) -> None:
     shape = replace(SHAPE, lists=False, read_back=False, keys=3)
-    blind, told = Counter[str](), Counter[str]()
+    blind, informed = Counter[str](), Counter[str]()
     for seed in SEEDS:
         columns = to_txn_columns(run(database, random.Random(seed), shape).ops, lists=False)
         for assumed, out in (
             (KeyAssumptions(), blind),
-            (KeyAssumptions(sequential_keys=True), told),
-            (KeyAssumptions(linearizable_keys=True), told),
+            (KeyAssumptions(sequential_keys=True), informed),
+            (KeyAssumptions(linearizable_keys=True), informed),
         ):
             out.update(judge(columns, "wr", (), Budget(), assumed).ruled_out)
-    assert told[kept] == 0
-    assert database is Database or told["serializable"] > blind["serializable"]
+    assert informed[kept] == 0
+    assert database is Database or informed["serializable"] > blind["serializable"]
 
 
 def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:

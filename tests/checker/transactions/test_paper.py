@@ -55,7 +55,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("database", CASES)
-def test_what_a_database_did_is_named(database: str) -> None:
+def test_anomaly_of_a_real_database_is_named(database: str) -> None:
     workload, kind, text = CASES[database]
     verdict = check(parse_history(text), workload=workload, models=["serializable"])
     assert isinstance(verdict, Invalid)

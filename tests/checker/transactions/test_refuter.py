@@ -28,7 +28,7 @@ def has_no_order(inferred: Inferred, model: str) -> bool:
 
 
 @pytest.mark.parametrize("model", DEMANDS)
-def test_what_is_refuted_has_no_order(model: str, histories: int) -> None:
+def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     counts: Counter[tuple[bool, bool]] = Counter()
     for seed in range(2 * histories):
         ops = small_history(random.Random(seed), lists=False, read_back=True).ops
@@ -48,6 +48,6 @@ def test_an_anomaly_is_looked_for_among_few_successive_transactions() -> None:
     for text, found in ((fine + torn, 3), (fine, 0)):
         columns = to_txn_columns(parse_history(text).ops, lists=False)
         refuter = TransactionRefuter(infer_from_registers(columns), DEMANDS["read-atomic"])
-        part = refuter.narrowed()
+        part = refuter.narrow()
         assert len(part) == (32 if found else 0)
         assert refuter.refutes(part) == bool(found)

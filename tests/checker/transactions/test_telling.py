@@ -31,7 +31,7 @@ def anomalies(text: str, model: str) -> Sequence[Anomaly]:
 
 
 @pytest.mark.parametrize("model", ["strong-session-serializable", "strict-serializable"])
-def test_what_a_process_did_in_between_is_left_out(model: str) -> None:
+def test_cycle_leaves_out_what_a_process_did_in_between(model: str) -> None:
     (anomaly,) = anomalies(OWN_WRITE_MISSED, model)
     assert anomaly.evidence == (0, 4)
     assert anomaly.headline == "process 0 read x -> nil, not the 1 that it wrote before"

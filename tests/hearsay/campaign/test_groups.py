@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from hearsay.campaign.groups import grouped, to_run_again, to_shrink
+from hearsay.campaign.groups import group_findings, to_run_again, to_shrink
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
 
 def shown(*records: object) -> list[tuple[str, list[int]]]:
-    made = grouped(findings(*records))  # type: ignore[arg-type]
+    made = group_findings(findings(*records))  # type: ignore[arg-type]
     return [(str(group.signature), [one.task for one in group.members]) for group in made]
 
 
-def test_what_is_valid_is_in_no_group() -> None:
+def test_valid_run_is_in_no_group() -> None:
     assert shown(ran(0), ran(1)) == []
 
 
@@ -31,7 +31,7 @@ def test_until_one_is_shrunk_the_simplest_failure_stands_for_all_with_its_findin
     ]
 
 
-def test_what_one_needs_decides_who_is_with_it() -> None:
+def test_needs_of_a_failure_decide_its_group() -> None:
     found = [failing(0, "kill", "pause"), failing(1, "kill", "disk"), failing(2, "disk", "pause")]
     assert shown(*found, shrunk(0, "kill")) == [
         ("raft: two leaders, after kill", [0, 1]),
@@ -59,17 +59,17 @@ def test_proven_failures_come_before_what_is_unknown() -> None:
 
 def test_one_of_each_group_is_shrunk_and_one_finding_at_a_time() -> None:
     found = [failing(0, "kill"), failing(1, "disk"), failing(2, found="bank: money lost")]
-    groups = grouped(findings(*found, ran(3, "inconclusive")))
+    groups = group_findings(findings(*found, ran(3, "inconclusive")))
     assert [one.task for one in to_shrink(groups, 20)] == [0, 2]
     assert [one.task for one in to_shrink(groups, 1)] == [0]
-    after = grouped(findings(*found, shrunk(0, "kill"), shrunk(2)))
+    after = group_findings(findings(*found, shrunk(0, "kill"), shrunk(2)))
     assert [one.task for one in to_shrink(after, 20)] == [1]
-    done = grouped(findings(*found, shrunk(0), shrunk(2)))
+    done = group_findings(findings(*found, shrunk(0), shrunk(2)))
     assert to_shrink(done, 20) == []
 
 
-def test_what_cannot_be_shrunk_is_tried_once() -> None:
-    groups = grouped(findings(failing(0, "kill"), shrunk(0, problem="a live run")))
+def test_unshrinkable_run_is_tried_once() -> None:
+    groups = group_findings(findings(failing(0, "kill"), shrunk(0, problem="a live run")))
     assert to_shrink(groups, 20) == []
     assert str(groups[0].signature) == "raft: two leaders"
 
@@ -77,9 +77,9 @@ def test_what_cannot_be_shrunk_is_tried_once() -> None:
 def test_only_live_failures_are_run_again_and_rated() -> None:
     tasks = {0: task(0), 1: task(1, live=True), 2: task(2, live=True)}
     found = [failing(0, "kill"), failing(1, "kill"), failing(2, "kill")]
-    groups = grouped(findings(*found))
+    groups = group_findings(findings(*found))
     assert [(one.task, n) for one, n in to_run_again(groups, tasks, 3)] == [(1, 1), (1, 2), (1, 3)]
-    more = grouped(findings(*found, again(1, 2), again(1, 1, found="")))
+    more = group_findings(findings(*found, again(1, 2), again(1, 1, found="")))
     assert [(one.task, n) for one, n in to_run_again(more, tasks, 3)] == [(1, 3)]
     assert (more[0].failed_again, len(more[0].again)) == (1, 2)
-    assert to_run_again(grouped(findings(failing(0))), tasks, 3) == []
+    assert to_run_again(group_findings(findings(failing(0))), tasks, 3) == []

@@ -12,7 +12,7 @@ from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos, ProcessId
-from hearsay.judged_run import JudgedRun
+from hearsay.run_and_judge import JudgedRun
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.checker.verdicts import valid

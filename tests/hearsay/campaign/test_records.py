@@ -58,7 +58,7 @@ def test_of_two_records_of_one_task_the_first_counts() -> None:
     assert not made.add(again(0, 2, found=""))
 
 
-def test_what_is_still_to_be_done_keeps_its_order() -> None:
+def test_remaining_work_keeps_its_order() -> None:
     tasks = [task(number) for number in range(4)]
     assert undone(tasks, findings(ran(2), ran(0))) == [tasks[1], tasks[3]]
 

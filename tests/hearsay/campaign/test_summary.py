@@ -9,7 +9,7 @@ from xml.etree import ElementTree as ET
 import msgspec
 import pytest
 
-from hearsay.campaign.groups import grouped
+from hearsay.campaign.groups import group_findings
 from hearsay.campaign.junit import junit
 from hearsay.campaign.records import CampaignRecord, Canary, Record
 from hearsay.campaign.spec import Matrix, Spec
@@ -39,7 +39,7 @@ def summary(
         record,
         [task(number, live=number == 1) for number in range(tasks)],
         known,
-        grouped(known),
+        group_findings(known),
         ending=ending,
         ended="2026-01-02T03:04:06Z",
         seconds=12.34,
@@ -147,7 +147,7 @@ def test_a_missed_canary_is_said_aloud() -> None:
     assert "There was no self-test" in page(summary(ran(0), canary="none"))
 
 
-def test_what_came_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
+def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
     hostile = ran(0, "invalid", (HOSTILE,), sentence=HOSTILE, run=HOSTILE)
     made = page(summary(hostile))
     assert "<script" not in made

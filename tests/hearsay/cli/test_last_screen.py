@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.cli.running.campaign import fitted
+from hearsay.cli.running.campaign import fit_groups
 from hearsay.cli.words import SCREEN_ROWS, rows_of
 from tests.hearsay.cli.hearsay import hearsay_here
 
@@ -37,6 +37,9 @@ def test_check_leaves_a_long_explanation_to_explain(
 def test_a_campaign_drops_steps_first_and_then_groups() -> None:
     group = ["title", "what happened", "step 1", "step 2", "repeat"]
     short = ["title", "what happened", "repeat"]
-    assert fitted([group] * 2, WIDTH, 10) == [group] * 2
-    assert fitted([group] * 3, WIDTH, 10) == [short] * 3
-    assert fitted([group] * 5, WIDTH, 10) == [*[short] * 3, ["... and 2 more; the page lists all"]]
+    assert fit_groups([group] * 2, WIDTH, 10) == [group] * 2
+    assert fit_groups([group] * 3, WIDTH, 10) == [short] * 3
+    assert fit_groups([group] * 5, WIDTH, 10) == [
+        *[short] * 3,
+        ["... and 2 more; the page lists all"],
+    ]

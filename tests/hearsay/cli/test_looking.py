@@ -178,7 +178,7 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
         ),
     ],
 )
-def test_what_makes_no_sense_is_refused(store: Path, options: tuple[str, ...], said: str) -> None:
+def test_senseless_arguments_are_refused(store: Path, options: tuple[str, ...], said: str) -> None:
     done = hearsay_here("log", "latest", "--store", store, *options)
     assert done.returncode == ExitCode.BAD_INPUT
     assert done.stderr.startswith(f"hearsay: {said}")

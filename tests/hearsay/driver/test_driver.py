@@ -364,7 +364,7 @@ def test_faults_overlap_as_their_schedule_says() -> None:
     assert ended == {0, 1, 2, 3}
 
 
-def test_what_is_undone_at_once_is_done_though_a_little_late() -> None:
+def test_fault_undone_at_once_is_injected_though_a_little_late() -> None:
     late = [FaultTime(Nanos(at * MS), Nanos(0)) for at in (0, 100, 2_500)]
     run = virtual_run(TEN_HZ, faults=late)
     run.confirm_after = 1_300 * MS
@@ -384,7 +384,7 @@ def test_a_fault_that_still_holds_at_the_end_is_ended_by_healing() -> None:
 def test_a_fault_that_was_not_injected_is_not_undone() -> None:
     run = virtual_run(TEN_HZ)
     run.obey(run.driver.start(Nanos(0)))
-    run.obey(run.driver.noted("fault 0 was not injected: no leader", Nanos(0)))
+    run.obey(run.driver.record_note("fault 0 was not injected: no leader", Nanos(0)))
     assert "no leader" in text_of(run)
     assert not any(isinstance(event, FaultBegan) for event in run.events)
 

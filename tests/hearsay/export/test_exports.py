@@ -159,7 +159,7 @@ def test_shivizs_log_matches_its_parser_and_its_clocks_grow(store: Path, tmp_pat
     assert any(len(clock) == len(latest) for clock in latest.values())
 
 
-def test_what_cannot_be_exported_is_said_in_a_line(
+def test_impossible_export_is_refused_in_a_line(
     store: Path, run: RunDirectory, tmp_path: Path
 ) -> None:
     unknown = hearsay_here("export", "latest", "--to", "pdf", "--store", store)

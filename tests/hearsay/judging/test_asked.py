@@ -11,7 +11,7 @@ from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
 from hearsay.judging.asked import checkers_of, with_promise
-from hearsay.judging.question import CheckOptions, question_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.runs.options import RunOptions
 
 
@@ -20,8 +20,8 @@ def judged_by(workload: str, promise: str, **typed: str) -> str:
 
     ``promise`` is the guarantee that the system claims, and ``typed`` holds the user's options.
     """
-    config = with_promise(RunOptions(seed=1, workload=workload, **typed), promise)  # type: ignore[arg-type]
-    match checkers_of(config)[0]:
+    options = with_promise(RunOptions(seed=1, workload=workload, **typed), promise)  # type: ignore[arg-type]
+    match checkers_of(options)[0]:
         case LinearizabilityChecker():
             return "linearizable"
         case WeakerChecker(condition=condition):
@@ -56,14 +56,15 @@ def test_a_system_is_judged_by_its_promise(workload: str, promise: str, asked: s
 
 def test_the_journal_of_a_run_says_what_to_ask() -> None:
     opened = Opened(workload="register", condition="sequential")
-    assert question_of(CheckOptions(), opened).checkers[0].name == "sequential"
-    assert question_of(CheckOptions(condition="regular"), opened).checkers[0].name == "regular"
+    assert check_spec_of(CheckOptions(), opened).checkers[0].name == "sequential"
+    assert check_spec_of(CheckOptions(condition="regular"), opened).checkers[0].name == "regular"
     assert (
-        question_of(CheckOptions(), Opened(workload="register")).checkers[0].name == "linearizable"
+        check_spec_of(CheckOptions(), Opened(workload="register")).checkers[0].name
+        == "linearizable"
     )
 
 
-def test_what_the_user_asks_overrules_the_promise() -> None:
+def test_request_of_the_user_overrules_the_promise() -> None:
     assert judged_by("register", "sequential", condition="linearizable") == "linearizable"
     assert judged_by("append", "serializable", consistency_model="SI") == "snapshot-isolation"
     assert judged_by("register", "serializable", condition=Condition.REGULAR.value) == "regular"

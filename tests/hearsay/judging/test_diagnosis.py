@@ -16,8 +16,7 @@ from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, changed
-from hearsay.judged_run import judged_simulated
+from hearsay.histories.op import Nanos, replace_fields
 from hearsay.judging.diagnosis import Diagnosis
 from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.cluster.client_log import Attempt
@@ -27,6 +26,7 @@ from hearsay.lab.diagnosis.wrong_copies import COMPARE
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.data import AnomalySpan, span_of
+from hearsay.run_and_judge import run_and_judge_simulated
 from hearsay.runs.store import RunStore
 from tests.golden_files import GoldenFiles
 
@@ -115,7 +115,7 @@ def test_a_lost_write_is_named_with_the_entry_that_took_its_place() -> None:
     )
 
 
-def test_who_called_a_write_failed_that_took_effect_is_blamed_for_that_answer() -> None:
+def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() -> None:
     history = parse_history("0: write x 1: failed [0, 30]\n1: read x -> 1 [40, 50]")
     led = RoleChanged(at=5, role="leader", term=1)
     refused = Attempt(client="p0", node="n1", departed=8, returned=9, answer="refused: stops")
@@ -194,7 +194,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
 def test_without_traces_the_fault_between_the_answers_is_named(
     kind: str, node: str, detail: str, held: tuple[int, int], why: str
 ) -> None:
-    ops = [changed(op, node=f"n{op.process}") for op in HISTORY.ops]
+    ops = [replace_fields(op, node=f"n{op.process}") for op in HISTORY.ops]
     began, ended = map(Nanos, held)
     fault = FaultWindow(
         kind=kind,
@@ -248,7 +248,9 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
         simulated = simulate(read_regression(path).plan)
-        verdict = judged_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).verdict
+        verdict = run_and_judge_simulated(
+            RunStore(tmp_path), simulated, "", check_seconds=600
+        ).verdict
         assert isinstance(verdict, Invalid), path.stem
         first = verdict.anomalies[0]
         assert first.nodes, path.stem
@@ -274,7 +276,7 @@ def test_planted_bugs_are_diagnosed(
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
     task = Task(number=0, live=False, seed=seed, given=given)
     store = RunStore(tmp_path)
-    done = judged_simulated(store, simulate(task.plan()), task.command(), check_seconds=60)
+    done = run_and_judge_simulated(store, simulate(task.plan()), task.command(), check_seconds=60)
     assert isinstance(done.verdict, Invalid)
     assert any(said in anomaly.diagnosis for anomaly in done.verdict.anomalies)
 
@@ -286,6 +288,6 @@ def test_planted_bugs_are_diagnosed(
 )
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
     simulated = simulate(read_regression(SHRUNK / f"{bug}.json").plan)
-    verdict = judged_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).verdict
+    verdict = run_and_judge_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).verdict
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

@@ -14,11 +14,11 @@ from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, changed
+from hearsay.histories.op import Nanos, replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions, question_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
 from tests.hearsay.memory_cluster import Manners, run_in_memory
@@ -27,7 +27,7 @@ from tests.hearsay.memory_cluster import Manners, run_in_memory
 def judged(history: History, workload: str, *options: str, level: str = "") -> Verdict:
     levels = (level,) if level else ()
     asked = CheckOptions(workload=workload, options=options, consistency_models=levels)
-    return judge(question_of(asked).checkers[0], history, Budget())
+    return judge(check_spec_of(asked).checkers[0], history, Budget())
 
 
 def of_file(folder: Path, workload: str, *entries: str, options: tuple[str, ...] = ()) -> Verdict:
@@ -35,8 +35,8 @@ def of_file(folder: Path, workload: str, *entries: str, options: tuple[str, ...]
     path = folder / "history.edn"
     line = "{{:process {} :type :{} :f :{} :value {}}}\n"
     path.write_text("".join(line.format(*entry.split(" ", 3)) for entry in entries))
-    form = question_of(CheckOptions(workload=workload)).form
-    return judged(read_history(path, form).history, workload, *options)
+    codec = check_spec_of(CheckOptions(workload=workload)).codec
+    return judged(read_history(path, codec).history, workload, *options)
 
 
 def loss_of(verdict: Verdict) -> str | None:
@@ -125,7 +125,7 @@ def test_a_marked_final_read_shows_a_loss_at_a_level_without_real_time() -> None
         "1: txn { read x } -> [1] [4, 5]"
     )
     assert loss_of(judged(history, "append", level="serializable")) is None
-    marked = History((*history.ops[:2], changed(history.ops[2], final=True)))
+    marked = History((*history.ops[:2], replace_fields(history.ops[2], final=True)))
     verdict = judged(marked, "append", level="serializable")
     assert loss_of(verdict) == "1 of 2 acknowledged appends lost"
 
@@ -173,7 +173,7 @@ LOGS = ("kafka", "watch")
 
 def config_of(workload: str, **options: int | str) -> RunOptions:
     return RunOptions(
-        seed=1, workload=workload, options=options, faults=(), time_s=0.8, rate_hz=100.0
+        seed=1, workload=workload, workload_options=options, faults=(), time_s=0.8, rate_hz=100.0
     )
 
 
@@ -197,13 +197,15 @@ def config_of(workload: str, **options: int | str) -> RunOptions:
 def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str
 ) -> None:
-    config = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
-    history = pair(run_in_memory(config, Manners()))
-    checker = checkers_of(config)[0]
+    options = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
+    history = pair(run_in_memory(options, Manners()))
+    checker = checkers_of(options)[0]
     assert "without a final read" not in sentence(judge(checker, history, Budget()))
     nothing = () if workload in LOGS else None
     ops = tuple(
-        changed(op, outcome=Ok(() if "queue" in workload else (nothing,) * len(op.outcome.values)))
+        replace_fields(
+            op, outcome=Ok(() if "queue" in workload else (nothing,) * len(op.outcome.values))
+        )
         if op.invoked >= history.last_reads_from and isinstance(op.outcome, Ok)
         else op
         for op in history.ops
@@ -239,5 +241,5 @@ def test_an_export_marks_the_final_reads_so_that_none_excuses_another(tmp_path: 
     )
     path = tmp_path / "history.edn"
     path.write_text("\n".join(jepsen_edn(History(history.ops, (), Nanos(4)))))
-    form = question_of(CheckOptions(workload="broadcast")).form
-    assert loss_of(judged(read_history(path, form).history, "broadcast")) == ONE_LOST
+    codec = check_spec_of(CheckOptions(workload="broadcast")).codec
+    assert loss_of(judged(read_history(path, codec).history, "broadcast")) == ONE_LOST

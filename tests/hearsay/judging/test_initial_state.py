@@ -15,7 +15,7 @@ from hearsay.checker.base import Budget, Model
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import LinearizabilityChecker, witness
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.unknown_beginning import FromAnyBeginning
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.beginning import objects_of, with_beginning
@@ -23,8 +23,8 @@ from hearsay.histories.call import Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
 from hearsay.histories.op import FOREVER
+from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions, question_of
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
@@ -37,11 +37,9 @@ def serial(*ops: str) -> History:
 
 
 def verdict_of(history: History, **options: Any) -> Verdict:
-    question = question_of(CheckOptions(**options))
-    begun = question.begun(history)
-    return combine(
-        judge(question.from_beginning(each), begun, Budget()) for each in question.checkers
-    )
+    spec = check_spec_of(CheckOptions(**options))
+    begun = spec.add_initial_state(history)
+    return combine(judge(spec.from_beginning(each), begun, Budget()) for each in spec.checkers)
 
 
 @pytest.mark.parametrize("condition", ["linearizable", *(each.value for each in Condition)])
@@ -140,7 +138,7 @@ def begun_as(model: Model[Any], history: History) -> Model[Any]:
 @pytest.mark.parametrize("name", BEGINNINGS)
 def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, histories: int) -> None:
     model, rng = MODELS[name](None), random.Random(f"unknown {name}")
-    functions = FORMS[name].vocabulary.functions | FORMS[name].vocabulary.steps
+    functions = CODECS[name].vocabulary.functions | CODECS[name].vocabulary.steps
     sequential = WeakerChecker(model, Condition.SEQUENTIAL)
     refuted = 0
     for _ in range(histories // 2):

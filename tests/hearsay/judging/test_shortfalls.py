@@ -43,8 +43,8 @@ def stored(
             Invoked(time=time, op=op, process=ProcessId(node), call=Write("x", op)),
             Completed(time=time, op=op, process=ProcessId(node), outcome=outcome, node=f"n{node}"),
         ]
-    config = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
-    run = RunStore(store).create(record_of(config, "hearsay run", (), 0))
+    options = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
+    run = RunStore(store).create(record_of(options, "hearsay run", (), 0))
     with JournalWriter(run.journal) as journal:
         for event in sorted(events, key=lambda event: event.time):  # type: ignore[union-attr]
             journal.write(event)
@@ -56,7 +56,7 @@ def warnings_of(run: RunDirectory) -> list[str]:
     return warnings
 
 
-def test_what_a_fault_explains_needs_no_warning(tmp_path: Path) -> None:
+def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> None:
     run = stored(tmp_path, fails=lambda at, node: 5 <= at < 9 and node == 0)
     assert warnings_of(run) == []
     assert warnings_of(stored(tmp_path, is_made=lambda at: not 6 < at < 10)) == []

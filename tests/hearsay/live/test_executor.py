@@ -81,7 +81,7 @@ class System:
     async def unreachable(self) -> str | None:
         return None
 
-    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+    async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         del seconds
         return True, "at rest", ()
 
@@ -90,7 +90,7 @@ class Watcher:
     def saw(self, event: object) -> None:
         pass
 
-    def entered(self, phase: object, over: object) -> None:
+    def enter_phase(self, phase: object, over: object) -> None:
         pass
 
 

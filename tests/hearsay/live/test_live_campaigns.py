@@ -171,7 +171,7 @@ def test_a_campaign_with_tls_says_so_and_is_valid_behind_its_proxies(tmp_path: P
     done = hearsay_here("run", *arguments, "--store", tmp_path)
     assert done.returncode == 0, done
     run = only_run(tmp_path)
-    assert run.read_record().config.tls
+    assert run.read_record().options.tls
     assert (
         run.read_record().command == "hearsay run --faults partition,reset --time 6 --tls --seed 3"
     )

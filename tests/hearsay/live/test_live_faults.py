@@ -65,7 +65,7 @@ class Watched:
 
     async def settle(self) -> None:
         """Wait until all nodes have the same log, and none is recovering from a lost disk."""
-        settled, *how = await self.system.settled(SETTLED_S)
+        settled, *how = await self.system.settle(SETTLED_S)
         assert settled, how
         over = deadline_after(SETTLED_S)
         while any(r.recovering for s in (await self.system.statuses()).values() for r in s.records):
@@ -103,8 +103,8 @@ class Watched:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
     nodes = tmp_path_factory.mktemp("run") / "nodes"
-    config = RunOptions(nodes=3, seed=1)
-    async with LiveSystem(config, workload("register"), nodes, random.Random(1)) as system:
+    options = RunOptions(nodes=3, seed=1)
+    async with LiveSystem(options, workload("register"), nodes, random.Random(1)) as system:
         cluster = Watched(system, nodes)
         await cluster.settle()
         for _ in range(5):

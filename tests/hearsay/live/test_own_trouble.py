@@ -19,17 +19,17 @@ from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
 from hearsay.driver.planning import live_options
-from hearsay.judged_run import JudgedRun, judged_live
 from hearsay.live import run as live
 from hearsay.live.loop_errors import LoopErrors
 from hearsay.nemesis.proxy.connection import Connection
+from hearsay.run_and_judge import JudgedRun, run_and_judge_live
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import CAMPAIGNS, RunStore
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.systems import client, processes
 from hearsay.systems.log_alarms import LogWatch
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 from hearsay.workloads.generators.base import Stagger
 
 pytestmark = pytest.mark.live
@@ -64,8 +64,8 @@ class Idle(System):
 def run(folder: Path, system: System, fault: str = "kill") -> JudgedRun:
     (schedule := folder / "faults.toml").write_text(FAULT.format(fault))
     typed = {"system": "x.py", "nodes": 1, "time": 1, "workload": "set", "schedule": str(schedule)}
-    config = live_options(1, read_options(typed))
-    return judged_live(RunStore(folder / "runs"), config, check_seconds=60, system=system)
+    options = live_options(1, read_options(typed))
+    return run_and_judge_live(RunStore(folder / "runs"), options, check_seconds=60, system=system)
 
 
 def failure_of(folder: Path, system: System, fault: str = "kill") -> tuple[str, int]:
@@ -105,7 +105,7 @@ def test_an_exception_in_hearsay_ends_the_run(
     assert "it is broken" in said
 
 
-async def test_what_asyncio_reports_about_itself_ends_nothing() -> None:
+async def test_report_of_asyncio_about_itself_ends_nothing() -> None:
     loop = asyncio.get_running_loop()
     with LoopErrors():
         loop.call_exception_handler({"message": "never retrieved", "exception": OSError()})
@@ -198,7 +198,7 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
 
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
     deaths: list[object] = []
-    async with OwnSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
+    async with UserSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
         system.on_death = lambda *death: deaths.append(death)
         await system.kill(*system.nodes)
         (tmp_path / "n0" / "broken").touch()
@@ -216,7 +216,7 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     place = work.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
-    monkeypatch.setattr(work, "judged_live", broken)
+    monkeypatch.setattr(work, "run_and_judge_live", broken)
     ran = work.perform(place, work.Run(task=Task(number=0, live=True, seed=1, given={})))
     assert isinstance(ran, Ran)
     assert ran.verdict == "environment"

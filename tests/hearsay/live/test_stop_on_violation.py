@@ -25,7 +25,7 @@ class Onlooker:
     def saw(self, event: Event) -> None:
         self.events.append(event)
 
-    def entered(self, phase: Phase, over: Nanos) -> None:
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
         raise AssertionError(phase, over)
 
 

@@ -40,7 +40,7 @@ class Opened:
     def text(self, selector: str) -> str:
         return self.page.locator(selector).inner_text()
 
-    def settled(self) -> None:
+    def settle(self) -> None:
         """Wait for two frames, after which everything due is painted."""
         self.ask(
             "() => new Promise((go) => requestAnimationFrame(() => requestAnimationFrame(go)))"
@@ -78,7 +78,7 @@ def opened(browser: Browser, document: Path, **options: Any) -> Iterator[Opened]
             ),
         )
         page.goto(document.as_uri())
-        tab.settled()
+        tab.settle()
         yield tab
     finally:
         context.close()

@@ -31,7 +31,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, changed
+from hearsay.histories.op import FOREVER, Nanos, replace_fields
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.report.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.system_under_test.names import MS, SECOND
@@ -271,7 +271,7 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
     )
     assert isinstance(old.call, Write)
     assert isinstance(new.call, Write)
-    ops[read.index] = changed(read, outcome=Ok((old.call.value,)))
+    ops[read.index] = replace_fields(read, outcome=Ok((old.call.value,)))
     shown = {old.index, new.index, read.index, *([pending.index] if pending else [])}
     anomaly = Anomaly(
         kind="nonlinearizable",

@@ -80,7 +80,7 @@ def test_every_plot_is_drawn(show: Show) -> None:
         for plot in PLOTS:
             drawn = tab.page.locator(f"#{plot} canvas")
             drawn.scroll_into_view_if_needed()
-            tab.settled()
+            tab.settle()
             colours = tab.ask(
                 """(name) => {
                   const canvas = document.querySelector(`#${name} canvas`);
@@ -116,17 +116,17 @@ def test_a_click_on_an_operation_tells_everything_about_it(show: Show) -> None:
         tab.ask(
             "([from, to]) => hearsay.overview.show(from, to)", [op.invoked - 2e7, op.invoked + 4e7]
         )
-        tab.settled()
+        tab.settle()
         row = tab.ask("(index) => hearsay.ops.lane[index]", op.index)
         x, y = tab.point("#timeline", (op.invoked + op.completed) / 2, 6 + (row + 0.5) * lanes(tab))
         tab.page.mouse.move(x, y)
         assert f"#{op.index} · process {op.process} · ok" in tab.text("#tip")
         tab.page.mouse.click(x, y)
-        told = tab.text("#picked")
-        assert f"Operation #{op.index}" in told
-        assert f"process {op.process}" in told
-        assert op.call.key in told
-        assert "Nodes at" in told
+        details = tab.text("#picked")
+        assert f"Operation #{op.index}" in details
+        assert f"process {op.process}" in details
+        assert op.call.key in details
+        assert "Nodes at" in details
         leader = tab.page.locator("#picked tr.leader")
         assert leader.count() == 1, "n0 leads term 3 at that time"
         assert leader.inner_text().split()[0] == "n0"
@@ -138,9 +138,9 @@ def test_the_culprit_shows_where_its_linearization_breaks(show: Show) -> None:
     report = invalid_report()
     with show(report) as tab:
         tab.page.locator("[data-anomaly]").first.click()
-        told = tab.text("#picked")
-        assert "The order that explains all answers before it" in told
-        assert "possible state" in told
+        details = tab.text("#picked")
+        assert "The order that explains all answers before it" in details
+        assert "possible state" in details
         before = tab.page.locator("#picked .order .op").first
         before.click()
         assert "in the order that explains them" in tab.text("#picked")
@@ -158,14 +158,14 @@ def test_a_line_leads_through_the_operations_in_the_order_that_explains_them(sho
     }"""
     with show(invalid_report()) as tab:
         tab.page.locator("[data-anomaly]").first.click()
-        tab.settled()
+        tab.settle()
         with_line = tab.ask(dark)
         tab.page.keyboard.press("Escape")
-        tab.settled()
+        tab.settle()
         assert with_line > tab.ask(dark)
 
 
-def test_what_is_selected_hides_nothing_where_there_is_room(show: Show) -> None:
+def test_selection_hides_nothing_where_there_is_room(show: Show) -> None:
     with show(invalid_report()) as tab:
         assert "Operation" in tab.text("#picked"), "the first violation is selected"
         panel = tab.page.locator("#picked").bounding_box()
@@ -198,17 +198,17 @@ def test_every_fault_can_be_pointed_at_and_says_what_it_does(show: Show) -> None
     report = valid_report()
     with show(report) as tab:
         height = tab.page.locator("#faults").evaluate("(plot) => plot.clientHeight")
-        told = dict[str, str]()
+        tooltips = dict[str, str]()
         for fault in report.history.faults:
             for y in range(8, height - 18, 8):
                 tab.page.mouse.move(*tab.point("#faults", fault.began, y))
                 for name in tab.page.locator("#tip:not([hidden]) strong").all_inner_texts():
-                    told[name] = tab.text("#tip")
-        assert told.keys() == {
+                    tooltips[name] = tab.text("#tip")
+        assert tooltips.keys() == {
             f"{number} {fault.kind} {', '.join(fault.nodes)}"
             for number, fault in enumerate(report.history.faults, start=1)
         }
-        assert "processes are killed (SIGKILL)" in told["2 kill n2"]
+        assert "processes are killed (SIGKILL)" in tooltips["2 kill n2"]
 
 
 def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) -> None:
@@ -216,9 +216,9 @@ def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) 
     first, second, *_ = report.history.faults
     with show(report) as tab:
         tab.ask("(at) => hearsay.pickMoment(at)", first.ended + 1_000_000)
-        told = tab.text("#picked")
-        assert f"no fault was active; fault 1 ({first.kind} n0) ended 1.00 ms before" in told
-        assert f"fault 2 ({second.kind} " in told
+        details = tab.text("#picked")
+        assert f"no fault was active; fault 1 ({first.kind} n0) ended 1.00 ms before" in details
+        assert f"fault 2 ({second.kind} " in details
         tab.ask("(at) => hearsay.pickMoment(at)", first.ended)
         assert f"fault 1 ({first.kind} n0) was active" in tab.text("#picked")
 
@@ -261,7 +261,7 @@ def test_a_history_without_times_is_shown_in_its_order(show: Show) -> None:
         assert tab.complaints == []
 
 
-def test_what_each_node_did_follows_the_moment(show: Show) -> None:
+def test_activity_of_each_node_follows_the_moment(show: Show) -> None:
     with show(valid_report()) as tab:
         cells = (
             "() => [...document.querySelectorAll('#picked tbody tr')].map((row) => row.innerText)"
@@ -328,11 +328,11 @@ def test_more_clients_than_fit_are_scrolled_through(show: Show) -> None:
         scroll = tab.page.locator("#timeline .scroll")
         assert scroll.evaluate("(box) => box.scrollHeight > box.clientHeight + 500")
         scroll.evaluate("(box) => { box.scrollTop = 1e6; }")
-        tab.settled()
+        tab.settle()
         row = tab.ask("() => hearsay.ops.lane.lastIndexOf(Math.max(...hearsay.ops.lane))")
         at = tab.ask("(row) => hearsay.ops.invoked[row]", row)
         tab.ask("(at) => hearsay.overview.show(at - 1e6, at + 2e6)", at)
-        tab.settled()
+        tab.settle()
         x, _ = tab.point("#timeline", at, 0)
         box = tab.page.locator("#timeline canvas").bounding_box()
         assert box is not None
@@ -439,11 +439,11 @@ def test_charts_follow_the_chosen_function(show: Show) -> None:
         before = tab.page.locator("#rate canvas").evaluate("(canvas) => canvas.toDataURL()")
         tab.page.select_option("#by-f", label="cas")
         tab.page.locator("#rate").scroll_into_view_if_needed()
-        tab.settled()
+        tab.settle()
         after = tab.page.locator("#rate canvas").evaluate("(canvas) => canvas.toDataURL()")
         assert before != after
         tab.page.select_option("#rate-split", "function")
-        tab.settled()
+        tab.settle()
         assert "write" in tab.text("#rate-key")
         assert tab.page.locator("#rate canvas").count() == 1
         assert tab.complaints == []
@@ -464,12 +464,12 @@ def test_the_page_follows_the_colour_scheme(show: Show) -> None:
         picture = "() => document.querySelector('#cluster canvas').toDataURL()"
         before = tab.ask(picture)
         tab.page.emulate_media(color_scheme="dark")
-        tab.settled()
+        tab.settle()
         assert tab.ask(picture) != before, "painted again in other colours"
         assert looks(tab)[1] > light + 100
 
 
-def test_it_prints_in_light_colours_without_its_controls(show: Show) -> None:
+def test_report_prints_in_light_colours_without_its_controls(show: Show) -> None:
     with show(invalid_report(), color_scheme="dark") as tab:
         tab.page.emulate_media(media="print")
         assert tab.page.locator(".toolbar").is_hidden()
@@ -481,7 +481,7 @@ def test_it_prints_in_light_colours_without_its_controls(show: Show) -> None:
         assert tab.complaints == []
 
 
-def test_who_wants_no_motion_gets_none(show: Show) -> None:
+def test_report_respects_reduced_motion(show: Show) -> None:
     with show(invalid_report(), reduced_motion="reduce") as tab:
         tab.page.locator("[data-anomaly]").first.click()
         top = tab.ask("() => document.getElementById('over-time').getBoundingClientRect().top")
@@ -491,17 +491,17 @@ def test_who_wants_no_motion_gets_none(show: Show) -> None:
 def test_messages_are_told_where_the_pointer_is(show: Show) -> None:
     with show(invalid_report()) as tab:
         tab.ask("() => hearsay.closeUp.show(17.5e9, 17.52e9)")
-        tab.settled()
+        tab.settle()
         plot = tab.page.locator("#messages")
         plot.scroll_into_view_if_needed()
         box = plot.bounding_box()
         assert box is not None
         assert "messages" in tab.text("#messages-range")
-        told = set[str]()
+        tooltips = set[str]()
         for x in range(100, int(box["width"]), 6):
             tab.page.mouse.move(box["x"] + x, box["y"] + 50)  # Between the rows of clients and n0.
-            told.add(tab.text("#tip").split("\n")[1] if "\n" in tab.text("#tip") else "")
-        assert told == {"", "clients to n0, client"}
+            tooltips.add(tab.text("#tip").split("\n")[1] if "\n" in tab.text("#tip") else "")
+        assert tooltips == {"", "clients to n0, client"}
         assert tab.complaints == []
 
 

@@ -215,7 +215,7 @@ def test_violations_that_the_verdict_only_counts_are_counted() -> None:
     assert "The first 2 of 80 violations." in page
 
 
-def test_what_broke_first_comes_first() -> None:
+def test_earliest_violation_comes_first() -> None:
     def anomaly(kind: str, at: int | None) -> Anomaly:
         return Anomaly(kind=kind, source="s", evidence=(), explanation=kind, at=at)
 

@@ -19,7 +19,7 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos, Op
 from hearsay.histories.pairing import pair
 from hearsay.report import payload
-from hearsay.report.packing import packed
+from hearsay.report.packing import pack
 from hearsay.report.payload import (
     ROWS_MAX,
     UNKNOWN,
@@ -138,8 +138,8 @@ def test_columns_say_what_the_history_says() -> None:
     keys, keysets = table["keys"], table["keysets"]
     assert isinstance(keys, list)
     assert isinstance(keysets, list)
-    told = [[keys[key] for key in keysets[number]] for number in unpacked(table["keyset"])]
-    assert told == [[op.call.key] for op in history.ops]
+    rows = [[keys[key] for key in keysets[number]] for number in unpacked(table["keyset"])]
+    assert rows == [[op.call.key] for op in history.ops]
 
 
 def test_a_transaction_is_about_the_keys_of_its_steps() -> None:
@@ -149,7 +149,7 @@ def test_a_transaction_is_about_the_keys_of_its_steps() -> None:
 
 @given(st.lists(st.integers(-(2**52), 2**52)))
 def test_packed_columns_are_unpacked_to_what_they_were(values: list[int]) -> None:
-    assert unpacked(packed(np.array(values, dtype=np.int64))) == values
+    assert unpacked(pack(np.array(values, dtype=np.int64))) == values
 
 
 def test_a_killed_node_is_down_since_the_fault_and_one_that_stopped_since_it_said_so() -> None:
@@ -207,8 +207,8 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
         fault("kill", ""),
         fault("somebody's own", ""),
     ]
-    told = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
-    assert told == [
+    rows = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
+    assert rows == [
         ("kills the target and deletes all its data", "disk"),
         ("n0 does not hear n1, n2", "cut"),
         ("links get slower, by a latency with jitter", "other"),

@@ -13,7 +13,7 @@ from hearsay.report.wording import (
     TEXT_MAX,
     describe_answer,
     describe_call,
-    shortened,
+    shorten,
     visible,
 )
 from tests.hearsay.report.hostile import NASTY
@@ -28,11 +28,11 @@ def test_operations_read_as_in_a_history_file_but_none_is_endless() -> None:
 
 
 @pytest.mark.parametrize("text", NASTY)
-def test_what_is_shown_is_always_printable_utf8(text: str) -> None:
+def test_shown_text_is_always_printable_utf8(text: str) -> None:
     assert visible(text).isprintable()
     visible(text).encode("utf-8")
 
 
 def test_long_text_is_cut_and_says_how_long_it_was() -> None:
-    assert shortened("x" * TEXT_MAX) == "x" * TEXT_MAX
-    assert shortened("x" * 1_000_000) == "x" * TEXT_MAX + "… (1,000,000 characters)"
+    assert shorten("x" * TEXT_MAX) == "x" * TEXT_MAX
+    assert shorten("x" * 1_000_000) == "x" * TEXT_MAX + "… (1,000,000 characters)"

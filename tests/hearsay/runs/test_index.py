@@ -24,11 +24,11 @@ INVALID = Invalid(
 
 
 def stored(
-    root: Path, config: RunOptions, verdict: Verdict | None, started: str = "2026-01-02T03:04:05Z"
+    root: Path, options: RunOptions, verdict: Verdict | None, started: str = "2026-01-02T03:04:05Z"
 ) -> RunDirectory:
-    campaign = "nightly/1" if config.seed == 3 else ""
-    told = replace(record(), config=config, command=config.command(), started=started)
-    run = RunStore(root).create(replace(told, campaign=campaign))
+    campaign = "nightly/1" if options.seed == 3 else ""
+    changed = replace(record(), options=options, command=options.command(), started=started)
+    run = RunStore(root).create(replace(changed, campaign=campaign))
     if verdict is not None:
         judge(root, run, verdict)
     return run
@@ -36,7 +36,7 @@ def stored(
 
 def judge(root: Path, run: RunDirectory, verdict: Verdict) -> None:
     write_verdicts(run.verdict, {"checker": verdict})
-    RunStore(root).judged(run, verdict)
+    RunStore(root).record_verdict(run, verdict)
 
 
 @pytest.fixture
@@ -219,7 +219,7 @@ def test_an_empty_or_missing_store_has_no_runs(tmp_path: Path) -> None:
     assert not (tmp_path / "nowhere").exists()
 
 
-def test_what_is_no_run_is_left_out(store: Path) -> None:
+def test_index_leaves_out_what_is_no_run(store: Path) -> None:
     (store / "register" / "notes").mkdir()
     (store / "campaigns" / "x").mkdir(parents=True)
     (store / "file").write_text("")

@@ -38,7 +38,7 @@ EVERY = RunOptions(
     rate_hz=20.0,
     operation_timeout_ms=700,
     reads="lease",
-    options={"reads-percent": 40, "clients": "roaming"},
+    workload_options={"reads-percent": 40, "clients": "roaming"},
     bug="stale-read",
     tls=True,
     seed=8,
@@ -68,7 +68,7 @@ def test_commands_and_campaigns_take_the_same_options() -> None:
 @pytest.mark.parametrize("value", ['"burst=2"', '["burst=2"]', "{ burst = 2 }"])
 def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: str) -> None:
     typed = tomllib.loads(f"option = {value}\nset = {value}")
-    expected = {"options": {"burst": 2}, "settings": {"burst": "2"}}
+    expected = {"workload_options": {"burst": 2}, "settings": {"burst": "2"}}
     assert read_options(typed) == expected
     matrix = msgspec.convert({"world": "live", "seeds": "1", **typed}, Matrix)
     assert combinations(matrix) == [{"workload": "register", **expected}]
@@ -82,9 +82,9 @@ def test_name_and_value_in_another_form_are_refused(value: object) -> None:
 
 @pytest.mark.parametrize("reads", ["lease", "local"])
 def test_other_reads_than_linearizable_are_in_the_replay_command(reads: str) -> None:
-    config = RunOptions(seed=1, reads=reads)
-    check_options(config)
-    assert f"--reads {reads}" in config.command()
+    options = RunOptions(seed=1, reads=reads)
+    check_options(options)
+    assert f"--reads {reads}" in options.command()
     assert "--reads" not in RunOptions(seed=1).command()
 
 
@@ -94,60 +94,60 @@ def test_unknown_reads_are_refused_by_name() -> None:
 
 
 def test_options_are_in_the_replay_command() -> None:
-    config = RunOptions(seed=1, options={"reads-percent": 90, "clients": "roaming"})
-    check_options(config)
-    assert "--option reads-percent=90 --option clients=roaming" in config.command()
+    options = RunOptions(seed=1, workload_options={"reads-percent": 90, "clients": "roaming"})
+    check_options(options)
+    assert "--option reads-percent=90 --option clients=roaming" in options.command()
     assert "--option" not in RunOptions(seed=1).command()
 
 
 def test_options_reach_the_workload_and_its_clients() -> None:
-    config = RunOptions(
-        seed=1, workload="list", options={"reads-percent": 90, "clients": "roaming"}
+    options = RunOptions(
+        seed=1, workload="list", workload_options={"reads-percent": 90, "clients": "roaming"}
     )
-    assert getattr(workload_of(config).options, "reads_percent") == 90  # noqa: B009
-    assert clients_of(config).clients is Contact.ROAMING
+    assert getattr(workload_of(options).options, "reads_percent") == 90  # noqa: B009
+    assert clients_of(options).clients is Contact.ROAMING
 
 
 @pytest.mark.parametrize("name", PEERS)
 def test_a_workload_may_have_the_name_that_another_tool_gives_it(name: str) -> None:
-    config = RunOptions(seed=1, **read_options({"workload": name}))
-    check_options(config)
-    assert config.workload in WORKLOADS
-    assert RunOptions(seed=1, **read_options({"workload": config.workload})).options == {}
+    options = RunOptions(seed=1, **read_options({"workload": name}))
+    check_options(options)
+    assert options.workload in WORKLOADS
+    assert RunOptions(seed=1, **read_options({"workload": options.workload})).workload_options == {}
 
 
 def test_options_that_are_given_come_before_those_of_another_tool() -> None:
     given = read_options({"workload": "pn-counter", "options": ["reads-percent=40"]})
     assert given["workload"] == "counter"
-    assert given["options"]["reads-percent"] == 40
-    assert given["options"]["decrements-percent"] == 50
+    assert given["workload_options"]["reads-percent"] == 40
+    assert given["workload_options"]["decrements-percent"] == 50
 
 
 @pytest.mark.parametrize(
-    ("config", "problem"),
+    ("options", "problem"),
     [
         (RunOptions(seed=1, workload="poetry"), "--workload: 'poetry' is not one of register, "),
         (
-            RunOptions(seed=1, options={"colour": 3}),
+            RunOptions(seed=1, workload_options={"colour": 3}),
             "--option: colour: unknown option; register has",
         ),
         (
-            RunOptions(seed=1, options={"keys-active": 0}),
+            RunOptions(seed=1, workload_options={"keys-active": 0}),
             "--option: keys-active: 0 is not in the range 1 to",
         ),
         (
-            RunOptions(seed=1, options={"retries": "ever"}),
+            RunOptions(seed=1, workload_options={"retries": "ever"}),
             "--option: retries: 'ever' is not one of",
         ),
         (
-            RunOptions(seed=1, system="mine.py", options={"retries": "none"}),
-            "--option retries: works only with Hearsay's own cluster",
+            RunOptions(seed=1, system="mine.py", workload_options={"retries": "none"}),
+            "--option retries: works only with the built-in cluster",
         ),
     ],
 )
-def test_options_that_cannot_be_are_refused_by_name(config: RunOptions, problem: str) -> None:
+def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem: str) -> None:
     with pytest.raises(BadInput) as caught:
-        check_options(config)
+        check_options(options)
     assert str(caught.value).startswith(problem)
 
 
@@ -155,10 +155,10 @@ def test_clients_of_a_run_from_before_there_were_options_repeat_requests(tmp_pat
     old = msgspec.structs.replace(record(), schema_version=1)
     run = RunDirectory(tmp_path)
     run.record.write_bytes(msgspec.json.encode(old))
-    assert run.read_record().config.options == {"retries": "exactly-once"}
+    assert run.read_record().options.workload_options == {"retries": "exactly-once"}
     run.record.write_bytes(msgspec.json.encode(msgspec.structs.replace(old, schema_version=2)))
-    assert run.read_record().config.options == {}
-    chosen = RunOptions(seed=1, options={"retries": "none"})
+    assert run.read_record().options.workload_options == {}
+    chosen = RunOptions(seed=1, workload_options={"retries": "none"})
     assert as_of(1, chosen) == chosen
 
 

@@ -63,5 +63,5 @@ def test_a_run_elsewhere_is_judged_and_no_link_leads_to_it(
     whole: RunDirectory, tmp_path: Path
 ) -> None:
     store = RunStore(tmp_path / "none")
-    store.judged(whole, Inconclusive(Cause.TIME_LIMIT, ""))
+    store.record_verdict(whole, Inconclusive(Cause.TIME_LIMIT, ""))
     assert not store.root.exists()

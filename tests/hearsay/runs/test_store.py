@@ -21,10 +21,10 @@ UNKNOWN = Inconclusive(Cause.TIME_LIMIT, "60 s")
 
 
 def record(seed: int = 7) -> RunRecord:
-    config = RunOptions(seed=seed)
+    options = RunOptions(seed=seed)
     return RunRecord(
-        config=config,
-        command=config.command(),
+        options=options,
+        command=options.command(),
         arguments=("run",),
         started="2026-01-02T03:04:05Z",
         versions={"hearsay": "0.1.0"},
@@ -52,10 +52,10 @@ def test_two_runs_of_one_second_and_seed_do_not_share_a_directory(tmp_path: Path
 def test_latest_failed_points_at_what_did_not_pass(tmp_path: Path) -> None:
     store = RunStore(tmp_path)
     good, bad = store.create(record(1)), store.create(record(2))
-    store.judged(good, valid())
+    store.record_verdict(good, valid())
     with pytest.raises(BadInput, match="no such run"):
         store.find("latest-failed")
-    store.judged(bad, UNKNOWN)
+    store.record_verdict(bad, UNKNOWN)
     assert store.find("latest-failed") == bad
 
 
@@ -128,8 +128,8 @@ def test_an_invalid_verdict_without_evidence_is_refused(tmp_path: Path) -> None:
 
 
 def test_the_printed_command_names_every_choice_that_is_no_default() -> None:
-    config = RunOptions(seed=9, faults=("kill",), bug="stale-read", time_s=12.5)
-    assert config.command() == "hearsay run --faults kill --time 12.5 --bug stale-read --seed 9"
+    options = RunOptions(seed=9, faults=("kill",), bug="stale-read", time_s=12.5)
+    assert options.command() == "hearsay run --faults kill --time 12.5 --bug stale-read --seed 9"
     assert RunOptions(seed=9, tls=True).command() == "hearsay run --tls --seed 9"
 
 
@@ -152,7 +152,7 @@ def test_links_lead_to_the_newest_run_that_is_left(tmp_path: Path) -> None:
     verdicts: tuple[Verdict, ...] = (INVALID, UNKNOWN, valid(), INVALID)
     for run, verdict in zip(runs, verdicts, strict=True):
         write_verdicts(run.verdict, {"a": verdict})
-        store.judged(run, verdict)
+        store.record_verdict(run, verdict)
     store.forget(runs[3])
     assert store.find("latest") == runs[2]
     assert store.find("latest-failed") == runs[1]

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay import Node
 from hearsay.errors import BadInput
-from hearsay.systems.file import bundled, load_system
+from hearsay.systems.file import bundled_systems, load_system
 from hearsay.systems.interface import programs
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.user_code import Raised, in_time
@@ -38,8 +38,8 @@ def node(directory: Path) -> Node:
 
 
 def test_every_file_is_short() -> None:
-    assert set(bundled()) == {*PACKAGES, "maelstrom"}
-    for path in bundled().values():
+    assert set(bundled_systems()) == {*PACKAGES, "maelstrom"}
+    for path in bundled_systems().values():
         assert len(path.read_text(encoding="utf-8").splitlines()) <= LINES_MAX, path
 
 

@@ -32,8 +32,8 @@ def system(**members: Any) -> System:
 
 
 def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
-    config = RunOptions(seed=1, system="store.py", faults=faults, **options)
-    return prepare(config, plan_faults(config), made)[1]
+    run_options = RunOptions(seed=1, system="store.py", faults=faults, **options)
+    return prepare(run_options, plan_faults(run_options), made)[1]
 
 
 @pytest.mark.parametrize(
@@ -140,6 +140,6 @@ def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
 def test_a_system_gives_the_defaults_of_its_runs(
     typed: dict[str, Any], workload: str, nodes: int
 ) -> None:
-    config = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
-    assert (config.workload, config.nodes) == (workload, nodes)
-    assert f"--workload {workload} --system {config.system} --nodes {nodes}" in config.command()
+    options = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    assert (options.workload, options.nodes) == (workload, nodes)
+    assert f"--workload {workload} --system {options.system} --nodes {nodes}" in options.command()

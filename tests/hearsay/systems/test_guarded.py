@@ -49,10 +49,10 @@ class FromLibrary(Exception):
     """A stand-in for an exception that a database's client library raises, such as "no leader"."""
 
 
-class Theirs(System):
+class StandIn(System):
     """A stand-in for a user's system. It serves as the client too: ``connect`` returns ``self``.
 
-    Keyword arguments replace methods: in ``Theirs(ready=f)``, ``ready`` returns ``f()``.
+    Keyword arguments replace methods: in ``StandIn(ready=f)``, ``ready`` returns ``f()``.
     """
 
     def __init__(self, **hooks: Callable[[], Any]) -> None:
@@ -111,8 +111,8 @@ async def never(begun: asyncio.Event, loop: asyncio.AbstractEventLoop) -> None:
 
 
 @asynccontextmanager
-async def guarded(theirs: System) -> AsyncIterator[GuardedSystem]:
-    system = GuardedSystem(theirs)
+async def guarded(user_system: System) -> AsyncIterator[GuardedSystem]:
+    system = GuardedSystem(user_system)
     system.open()
     try:
         yield system
@@ -132,7 +132,7 @@ async def guarded(theirs: System) -> AsyncIterator[GuardedSystem]:
 async def test_whatever_a_client_raises_is_an_unknown_outcome_and_mistakes_name_their_line(
     hook: str, error: BaseException
 ) -> None:
-    async with guarded(Theirs(**{hook: raising(error)})) as system:
+    async with guarded(StandIn(**{hook: raising(error)})) as system:
         outcome = await GuardedClient(system, NODE).call(Read("x"))
     assert isinstance(outcome, Indeterminate)
     assert outcome.reason.startswith(type(error).__name__)
@@ -143,9 +143,9 @@ async def test_whatever_a_client_raises_is_an_unknown_outcome_and_mistakes_name_
 async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_done(
     error: Exception,
 ) -> None:
-    async with guarded(Theirs(connect=raising(error))) as system:
+    async with guarded(StandIn(connect=raising(error))) as system:
         assert await GuardedClient(system, NODE).call(Read("x")) == Failed("no connection: no")
-    async with guarded(Theirs(call=raising(error))) as system:
+    async with guarded(StandIn(call=raising(error))) as system:
         outcome = await GuardedClient(system, NODE).call(Read("x"))
         assert outcome == Indeterminate(f"{type(error).__name__}: no")
         assert system.wrong is None
@@ -153,14 +153,14 @@ async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_do
 
 async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
     closed: list[str] = []
-    theirs = Theirs(call=raising(FromLibrary("no")), close=lambda: closed.append("closed"))
-    theirs.refusals = (FromLibrary,)
-    async with guarded(theirs) as system:
+    user_system = StandIn(call=raising(FromLibrary("no")), close=lambda: closed.append("closed"))
+    user_system.refusals = (FromLibrary,)
+    async with guarded(user_system) as system:
         client = GuardedClient(system, NODE)
         assert await client.call(Write("x", 1)) == Failed("FromLibrary: no")
         assert closed == ["closed"]
         assert not client.connected
-        del theirs.hooks["call"]
+        del user_system.hooks["call"]
         assert await client.call(Read("x")) == Ok((1,))
 
 
@@ -224,7 +224,7 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
     answer: object, said: str
 ) -> None:
-    async with guarded(Theirs(call=lambda: answer)) as system:
+    async with guarded(StandIn(call=lambda: answer)) as system:
         outcome = await GuardedClient(system, NODE).call(Read("x"))
         assert isinstance(outcome, Indeterminate)
         assert said in outcome.reason
@@ -232,24 +232,24 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
 
 
 async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
-    async with guarded(Theirs(call=lambda: Ok((True,)))) as system:
+    async with guarded(StandIn(call=lambda: Ok((True,)))) as system:
         await GuardedClient(system, NODE).call(CompareAndSet("x", 1, 2))
         assert "return the value that was there" in str(system.wrong)
 
 
 async def test_an_identifier_may_be_any_text() -> None:
-    async with guarded(Theirs(call=lambda: Ok(("12",)))) as system:
+    async with guarded(StandIn(call=lambda: Ok(("12",)))) as system:
         assert await GuardedClient(system, NODE).call(GenerateId("x")) == Ok(("12",))
 
 
 async def test_a_list_that_was_read_is_as_good_as_a_tuple() -> None:
-    async with guarded(Theirs(call=lambda: Ok([[1, 2]]))) as system:  # type: ignore[arg-type]
+    async with guarded(StandIn(call=lambda: Ok([[1, 2]]))) as system:  # type: ignore[arg-type]
         assert await GuardedClient(system, NODE).call(Read("x")) == Ok(((1, 2),))
 
 
 async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -> None:
     heard: list[str] = []
-    async with guarded(Theirs(call=raising(AttributeError("'Client' has no 'ask'")))) as system:
+    async with guarded(StandIn(call=raising(AttributeError("'Client' has no 'ask'")))) as system:
         system.on_wrong = heard.append
         for number in range(FIRST_CALLS):
             assert system.wrong is None, number
@@ -262,7 +262,7 @@ async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -
 
 @pytest.mark.parametrize("error", [FromLibrary("no leader"), TimeoutError(), EOFError()], ids=repr)
 async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Exception) -> None:
-    async with guarded(Theirs(call=raising(error))) as system:
+    async with guarded(StandIn(call=raising(error))) as system:
         for _ in range(2 * FIRST_CALLS):
             await GuardedClient(system, NODE).call(Write("x", 1))
     assert system.wrong is None
@@ -283,7 +283,7 @@ async def test_a_command_that_is_none_is_bad_input(
     monkeypatch: pytest.MonkeyPatch, command: Callable[[], object], said: str
 ) -> None:
     monkeypatch.setattr(guarded_system, "COMMAND_MAX_S", 0.1)
-    async with guarded(Theirs(command=command)) as system:
+    async with guarded(StandIn(command=command)) as system:
         with pytest.raises(UserCodeFailed) as failed:
             await system.command(NODE)
     assert said in str(failed.value)
@@ -292,14 +292,14 @@ async def test_a_command_that_is_none_is_bad_input(
 
 async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
     no = raising(FromLibrary("no leader"))
-    async with guarded(Theirs(leader=no, unsettled=no, ready=no)) as system:
+    async with guarded(StandIn(leader=no, unsettled=no, ready=no)) as system:
         assert await system.leader([]) is None
         assert await system.unsettled([]) == "FromLibrary: no leader"
         assert await system.unready(NODE) == "FromLibrary: no leader"
         assert system.wrong is None
-    async with guarded(Theirs(ready=lambda: None)) as system:
+    async with guarded(StandIn(ready=lambda: None)) as system:
         assert await system.unready(NODE) is None
-    async with guarded(Theirs(ready=lambda: False)) as system:
+    async with guarded(StandIn(ready=lambda: False)) as system:
         assert await system.unready(NODE) == "ready() returned False"
 
 
@@ -313,7 +313,7 @@ async def test_questions_about_a_system_have_an_end_and_blame_only_mistakes(
         (raising(SystemExit(0)), True),
         (lambda: 3, True),
     ):
-        async with guarded(Theirs(**{hook: does})) as system:
+        async with guarded(StandIn(**{hook: does})) as system:
             if hook == "leader":
                 assert await system.leader([]) is None
             else:
@@ -324,7 +324,7 @@ async def test_questions_about_a_system_have_an_end_and_blame_only_mistakes(
 
 async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_from_rest() -> None:
     refused = raising(ConnectionRefusedError("n1 is down"))
-    async with guarded(Theirs(leader=refused, unsettled=refused)) as system:
+    async with guarded(StandIn(leader=refused, unsettled=refused)) as system:
         assert await system.leader([]) is None
         assert "n1 is down" in (await system.unsettled([]) or "")
         assert system.wrong is None
@@ -334,7 +334,7 @@ async def test_a_client_that_does_not_want_to_close_is_left_alone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(guarded_client, "CLOSE_MAX_S", 0.1)
-    async with guarded(Theirs(close=disobeying)) as system:
+    async with guarded(StandIn(close=disobeying)) as system:
         client = GuardedClient(system, NODE)
         assert await client.call(Read("x")) == Ok((1,))
         await client.close()
@@ -345,7 +345,7 @@ async def test_whoever_gives_up_a_call_need_not_wait_for_it() -> None:
     begun = asyncio.Event()
     loop = asyncio.get_running_loop()
 
-    async with guarded(Theirs(call=lambda: never(begun, loop))) as system:
+    async with guarded(StandIn(call=lambda: never(begun, loop))) as system:
         call = asyncio.create_task(GuardedClient(system, NODE).call(Read("x")))
         await begun.wait()
         call.cancel()
@@ -353,7 +353,7 @@ async def test_whoever_gives_up_a_call_need_not_wait_for_it() -> None:
             await call
 
 
-class SlowToConnect(Theirs):
+class SlowToConnect(StandIn):
     """A system whose ``connect`` counts its calls, and returns only once ``may`` is set."""
 
     def __init__(self, *, is_async: bool) -> None:
@@ -365,7 +365,7 @@ class SlowToConnect(Theirs):
         self.connects += 1
         return asyncio.to_thread(self.wait) if self.is_async else self.wait()
 
-    def wait(self) -> Theirs:
+    def wait(self) -> StandIn:
         self.may.wait()
         return self
 
@@ -374,10 +374,10 @@ class SlowToConnect(Theirs):
 async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it(
     is_async: bool,
 ) -> None:
-    theirs, unfinished = SlowToConnect(is_async=is_async), list[Connections]()
+    user_system, unfinished = SlowToConnect(is_async=is_async), list[Connections]()
     sent: list[str] = []
-    theirs.hooks["call"] = lambda: (sent.append("call"), Ok((1,)))[1]  # type: ignore[func-returns-value]
-    async with guarded(theirs) as system:
+    user_system.hooks["call"] = lambda: (sent.append("call"), Ok((1,)))[1]  # type: ignore[func-returns-value]
+    async with guarded(user_system) as system:
         *retired, last = (
             RoutedClient(system, {"n0": NODE}, {"n0"}, lambda: "n0", unfinished) for _ in range(3)
         )
@@ -385,10 +385,10 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(process.call(Write("x", 1)), 0.01)
             await process.close()
-        theirs.may.set()
+        user_system.may.set()
         assert await last.call(Read("x")) == Ok((1,))
         await last.close()
-    assert (theirs.connects, sent, unfinished) == (1, ["call"], [])
+    assert (user_system.connects, sent, unfinished) == (1, ["call"], [])
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -396,13 +396,13 @@ async def test_a_connection_that_never_comes_is_given_up(
     monkeypatch: pytest.MonkeyPatch, is_async: bool
 ) -> None:
     monkeypatch.setattr(guarded_client, "CONNECT_MAX_S", 0.01)
-    theirs = SlowToConnect(is_async=is_async)
-    async with guarded(theirs) as system:
+    user_system = SlowToConnect(is_async=is_async)
+    async with guarded(user_system) as system:
         client = GuardedClient(system, NODE)
         assert await client.call(Read("x")) == Failed("no connection within 0.01 s")
         monkeypatch.undo()
-        blocked, theirs.may = theirs.may, threading.Event()
-        theirs.may.set()
+        blocked, user_system.may = user_system.may, threading.Event()
+        user_system.may.set()
         assert await client.call(Read("x")) == Ok((1,))
         blocked.set()
 
@@ -437,7 +437,7 @@ def test_code_that_swallows_every_cancellation_keeps_no_process_from_ending() ->
     assert python("-c", DEAF) == "ended\n"
 
 
-async def test_what_blocks_the_event_loop_is_named_and_nobody_else_is_blocked(
+async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_blocked(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(user_code, "BLOCKED_MAX_S", 0.2)
@@ -449,7 +449,7 @@ async def test_what_blocks_the_event_loop_is_named_and_nobody_else_is_blocked(
         return Ok((1,))
 
     wrong = asyncio.get_running_loop().create_future()
-    async with guarded(Theirs(call=spin)) as system:
+    async with guarded(StandIn(call=spin)) as system:
         system.on_wrong = wrong.set_result
         call = asyncio.create_task(GuardedClient(system, NODE).call(Read("x")))
         async with asyncio.timeout(60):
@@ -470,7 +470,7 @@ async def test_tasks_of_theirs_may_raise_what_ends_an_event_loop() -> None:
         assert isinstance(task.exception(), SystemExit)
         return Ok((1,))
 
-    async with guarded(Theirs(call=call)) as system:
+    async with guarded(StandIn(call=call)) as system:
         client = GuardedClient(system, NODE)
         assert [await client.call(Read("x")) for _ in range(3)] == [Ok((1,))] * 3
 
@@ -478,14 +478,14 @@ async def test_tasks_of_theirs_may_raise_what_ends_an_event_loop() -> None:
 async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
     begun = asyncio.Event()
     loop = asyncio.get_running_loop()
-    theirs = Theirs(call=lambda: never(begun, loop))
-    async with guarded(theirs) as system:
+    user_system = StandIn(call=lambda: never(begun, loop))
+    async with guarded(user_system) as system:
         client = GuardedClient(system, NODE)
         call = asyncio.create_task(client.call(Read("x")))
         await begun.wait()
         call.cancel()
         await asyncio.wait([call])
-        theirs.hooks["call"] = raising(TypeError("x"))
+        user_system.hooks["call"] = raising(TypeError("x"))
         for _ in range(FIRST_CALLS):
             await client.call(Read("x"))
         assert system.wrong is not None
@@ -493,9 +493,9 @@ async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
 
 @pytest.mark.parametrize(("said", "shown"), [("n1", "n1"), ("n7", "n0"), ([], "n0")])
 async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: str) -> None:
-    theirs = Theirs()
-    vars(theirs)["asked"] = said
-    async with guarded(theirs) as system:
+    user_system = StandIn()
+    vars(user_system)["asked"] = said
+    async with guarded(user_system) as system:
         client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}))
         assert client.asked == "n0"
         await client.call(Read("x"))

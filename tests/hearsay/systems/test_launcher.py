@@ -16,7 +16,7 @@ from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 from tests.processes import ROOT, wait_until_dead
 
 pytestmark = pytest.mark.live
@@ -81,9 +81,9 @@ def survivors(mark: str) -> Iterator[int]:
                 yield int(entry.name)
 
 
-def run_of(program: str, path: Path) -> tuple[OwnSystem, str]:
+def run_of(program: str, path: Path) -> tuple[UserSystem, str]:
     mark = f"mark-of-{path}"
-    return OwnSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
+    return UserSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ async def test_a_child_without_session_and_environment_ends_with_its_node(tmp_pa
     assert list(survivors(mark)) == []
 
 
-async def test_what_a_node_has_started_ends_with_it(tmp_path: Path) -> None:
+async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
     system, mark = run_of(STARTS_OTHERS + LISTENS, tmp_path)
     async with system:
         assert len(list(survivors(mark))) == 3

@@ -49,7 +49,7 @@ async def test_a_connection_that_nobody_answers_proves_a_cut(cluster: Cluster) -
         await near.is_reset()
 
 
-async def test_who_was_paused_and_goes_on_talking_was_not_silent(
+async def test_paused_node_that_goes_on_talking_was_not_silent(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(control, "UNDER_WAY_S", 0.0)

@@ -24,7 +24,7 @@ def test_each_pattern_is_reported_once_for_each_node(tmp_path: Path) -> None:
     assert list(watch.look()) == []
 
 
-def test_what_is_skipped_is_never_reported(tmp_path: Path) -> None:
+def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log"}
     watch = LogWatch(logs, ("panic:",))
     logs["n0"].write_text("panic: my files are damaged\n")

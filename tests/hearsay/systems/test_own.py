@@ -164,14 +164,14 @@ def test_whatever_a_client_does_the_run_ends_without_a_verdict_of_valid(
 
 
 def test_a_client_waits_as_long_as_the_option_says() -> None:
-    config = RunOptions(seed=1, system="store.py", operation_timeout_ms=1000)
-    driver = driver_of(config, workload_of(config), plan_faults(config))
+    options = RunOptions(seed=1, system="store.py", operation_timeout_ms=1000)
+    driver = driver_of(options, workload_of(options), plan_faults(options))
     driver.start(Nanos(0))
     second = Nanos(1_000_000_000)
     began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, WriteEvent)]
     assert sum(isinstance(event, Invoked) for event in began) == 1
-    told = [effect.event for effect in driver.poll(second) if isinstance(effect, WriteEvent)]
-    (ended,) = [event for event in told if isinstance(event, Completed)]
+    events = [effect.event for effect in driver.poll(second) if isinstance(effect, WriteEvent)]
+    (ended,) = [event for event in events if isinstance(event, Completed)]
     assert ended.outcome == Indeterminate("no answer in 1 s")
 
 
@@ -186,16 +186,16 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
         (("--system", "no_such_module:x"), "--system: no_such_module: ModuleNotFoundError"),
         (
             ("--system", "system.py", "--bug", "stale-read"),
-            "--bug: works only with Hearsay's own cluster",
+            "--bug: works only with the built-in cluster",
         ),
-        (("--system", "system.py", "--tls"), "--tls: works only with Hearsay's own cluster"),
+        (("--system", "system.py", "--tls"), "--tls: works only with the built-in cluster"),
         (
             ("--system", "system.py", "--faults", "membership"),
             "--faults: 'membership' is not one of ",
         ),
     ],
 )
-def test_what_is_no_system_is_refused_by_name(
+def test_object_that_is_no_system_is_refused_by_name(
     tmp_path: Path, arguments: tuple[str, ...], said: str
 ) -> None:
     shutil.copy(STORE / "system.py", tmp_path)

@@ -12,7 +12,7 @@ import pytest
 
 from hearsay import Client, Node, System
 from hearsay.system_under_test.control import Link
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 
 pytestmark = pytest.mark.live
 
@@ -58,11 +58,11 @@ class Greeters(System):
     ports = ("client", "peer")
 
     def __init__(self) -> None:
-        self.told: dict[str, list[str]] = {}
+        self.greetings: dict[str, list[str]] = {}
 
     def command(self, node: Node) -> list[str]:
         addresses = [node.address_of(member, "peer") for member in node.members]
-        self.told[node.name] = addresses
+        self.greetings[node.name] = addresses
         ports = [str(node.port(name)) for name in self.ports]
         return [sys.executable, "-c", GREETS, *ports, node.name, *addresses]
 
@@ -76,9 +76,9 @@ class Greeters(System):
 
 async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Path) -> None:
     greeters = Greeters()
-    async with OwnSystem(greeters, 3, tmp_path, random.Random(1)) as system:
-        assert len({tuple(addresses) for addresses in greeters.told.values()}) == 1
+    async with UserSystem(greeters, 3, tmp_path, random.Random(1)) as system:
+        assert len({tuple(addresses) for addresses in greeters.greetings.values()}) == 1
         for one, other in combinations(system.nodes, 2):
             broken = await system.reset([Link(one, other)])
             assert broken.words == "broke 2 connections", "each has greeted the other"
-        assert await system.settled(60) == (True, "every node serves", ())
+        assert await system.settle(60) == (True, "every node serves", ())

@@ -179,7 +179,7 @@ async def test_nothing_that_was_under_way_in_the_kernel_is_delivered_late(
     assert cluster.layer.counts(AB).bytes_dropped == 10
 
 
-async def test_what_a_cut_finds_buffered_is_lost(cluster: Cluster) -> None:
+async def test_cut_loses_buffered_bytes(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     far.transport.pause_reading()
     near.send(b"x" * (32 * MEBIBYTE))

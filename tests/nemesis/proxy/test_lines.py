@@ -6,17 +6,17 @@ import random
 
 from hearsay.nemesis.proxy.gate import Gate
 from hearsay.nemesis.proxy.lines import LineRelay
-from hearsay.system_under_test.conditions import Weather
+from hearsay.system_under_test.conditions import Lossy
 from hearsay.system_under_test.control import Link
 
 
-def relay(*weather: Weather) -> tuple[LineRelay, Gate]:
+def relay(*lossy: Lossy) -> tuple[LineRelay, Gate]:
     """Return a relay for a connection from a to b, and its ``Gate`` for that direction.
 
-    The ``weather`` conditions (random loss, repetition and delay) apply only from a to b.
+    The ``lossy`` conditions (random loss, repetition and delay) apply only from a to b.
     """
     there, back = (Gate(Link(*way), random.Random(1)) for way in (("a", "b"), ("b", "a")))
-    for condition in weather:
+    for condition in lossy:
         there.impose(condition)
     return LineRelay(there, back), there
 
@@ -33,8 +33,8 @@ def test_messages_pass_as_soon_as_they_are_whole() -> None:
     assert gate.snapshot.requests_dropped == 0
 
 
-def test_messages_are_lost_in_the_direction_of_the_weather_only() -> None:
-    lines, gate = relay(Weather(loss=1.0))
+def test_messages_are_lost_in_the_direction_of_loss_only() -> None:
+    lines, gate = relay(Lossy(loss=1.0))
     lines.receive(True, b"one\ntwo\n", 0.0)
     lines.receive(False, b"yes\n", 0.0)
     assert not lines.to_server
@@ -43,14 +43,14 @@ def test_messages_are_lost_in_the_direction_of_the_weather_only() -> None:
 
 
 def test_messages_are_repeated() -> None:
-    lines, gate = relay(Weather(duplication=1.0))
+    lines, gate = relay(Lossy(duplication=1.0))
     lines.receive(True, b"one\ntwo\n", 0.0)
     assert lines.to_server == b"one\none\ntwo\ntwo\n"
     assert gate.snapshot.requests_repeated == 2
 
 
 def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
-    lines, gate = relay(Weather(straggling=1.0))
+    lines, gate = relay(Lossy(straggling=1.0))
     lines.receive(True, b"late\n", 0.0)
     due = lines.next_due()
     assert due is not None
@@ -63,14 +63,14 @@ def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
 
 
 def test_a_late_message_can_be_repeated_too() -> None:
-    lines, _ = relay(Weather(straggling=1.0, duplication=1.0))
+    lines, _ = relay(Lossy(straggling=1.0, duplication=1.0))
     lines.receive(True, b"late\n", 0.0)
     lines.let_all_go()
     assert lines.to_server == b"late\nlate\n"
 
 
 def test_a_cut_drops_what_is_late_in_its_direction() -> None:
-    lines, _ = relay(Weather(straggling=1.0))
+    lines, _ = relay(Lossy(straggling=1.0))
     lines.receive(True, b"late\n", 0.0)
     assert not lines.drop_held(to_server=False)
     assert lines.drop_held(to_server=True)

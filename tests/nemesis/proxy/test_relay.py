@@ -25,13 +25,13 @@ from hypothesis import strategies as st
 from hearsay.nemesis.proxy.gate import Gate
 from hearsay.nemesis.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
 from hearsay.nemesis.proxy.relay import ConnectionRelay
-from hearsay.system_under_test.conditions import Meddled, Meddling
+from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind
 from hearsay.system_under_test.control import Link
 
 REQUEST = ((b":method", b"POST"), (b":path", b"/test.Service/Ask"))
 
 
-def relay_of(*conditions: Meddled) -> ConnectionRelay:
+def relay_of(*conditions: RpcFault) -> ConnectionRelay:
     forward, backward = (Gate(Link(*ends), random.Random(1)) for ends in (("a", "b"), ("b", "a")))
     for condition in conditions:
         forward.impose(condition)
@@ -90,8 +90,8 @@ def test_however_bytes_are_cut_the_same_goes_on(data: st.DataObject) -> None:
 
 
 @pytest.mark.parametrize("said", [b"GET / HTTP/1.1\r\n", b"\x16\x03\x01\x02\x00", b"PRI * HTTP/9"])
-def test_what_is_no_http2_passes_as_it_is(said: bytes) -> None:
-    relay = relay_of(Meddled(Meddling.DROP_REQUEST))
+def test_traffic_that_is_no_http2_passes_as_it_is(said: bytes) -> None:
+    relay = relay_of(RpcFault(RpcFaultKind.DROP_REQUEST))
     relay.receive(True, said, 0.0)
     relay.receive(False, b"an answer", 0.0)
     relay.receive(True, b"more", 0.0)
@@ -107,7 +107,7 @@ def test_a_server_that_speaks_first_and_no_http2_is_heard() -> None:
 
 @given(st.binary(max_size=400), st.booleans())
 def test_any_bytes_are_followed_or_refused(said: bytes, from_client: bool) -> None:
-    relay = relay_of(Meddled(Meddling.DUPLICATE))
+    relay = relay_of(RpcFault(RpcFaultKind.DUPLICATE))
     relay.receive(True, asked(), 0.0)
     with contextlib.suppress(RelayError):
         relay.receive(from_client, said, 0.0)
@@ -116,7 +116,7 @@ def test_any_bytes_are_followed_or_refused(said: bytes, from_client: bool) -> No
 @given(st.lists(st.tuples(st.integers(0, 10), st.integers(0, 255), st.integers(0, 5), st.binary())))
 def test_any_frames_are_followed_or_refused(frames: list[tuple[int, int, int, bytes]]) -> None:
     for from_client in (True, False):
-        relay = relay_of(Meddled(Meddling.DUPLICATE, probability=0.5))
+        relay = relay_of(RpcFault(RpcFaultKind.DUPLICATE, probability=0.5))
         relay.receive(True, asked(), 0.0)
         with contextlib.suppress(RelayError):
             for kind, flags, stream, payload in frames:
@@ -152,7 +152,7 @@ def test_headers_are_written_so_that_they_can_be_left_out(headers: list[Header])
 
 
 def test_streams_are_numbered_anew_behind_one_that_was_dropped() -> None:
-    relay = relay_of(Meddled(Meddling.DROP_REQUEST, probability=0.5))
+    relay = relay_of(RpcFault(RpcFaultKind.DROP_REQUEST, probability=0.5))
     said = asked(1)
     for stream in range(3, 41, 2):
         said += asked(stream)[len(PREFACE) :]
@@ -176,7 +176,7 @@ def test_windows_of_the_receiver_are_kept_and_those_of_the_sender_given_back() -
 
 
 def test_a_farewell_names_the_streams_as_the_other_side_counts() -> None:
-    relay = relay_of(Meddled(Meddling.DROP_REQUEST, methods=("Lost",)))
+    relay = relay_of(RpcFault(RpcFaultKind.DROP_REQUEST, methods=("Lost",)))
     relay.receive(True, PREFACE + head(1, ((b":path", b"/test.Service/Lost"),)), 0.0)
     relay.receive(True, asked(3)[len(PREFACE) :], 0.0)
     relay.receive(False, GoAwayFrame(last_stream_id=1).serialize(), 0.0)
@@ -193,11 +193,11 @@ def test_a_farewell_names_the_streams_as_the_other_side_counts() -> None:
     ],
     ids=["answered", "aborted"],
 )
-@pytest.mark.parametrize("how", [Meddling.DROP_REPLY, None])
+@pytest.mark.parametrize("how", [RpcFaultKind.DROP_REPLY, None])
 def test_a_farewell_names_what_the_server_has_done_even_if_the_client_has_no_answer(
-    answer: Frame, how: Meddling | None
+    answer: Frame, how: RpcFaultKind | None
 ) -> None:
-    relay = relay_of(*(Meddled(each) for each in [how] if each is not None))
+    relay = relay_of(*(RpcFault(each) for each in [how] if each is not None))
     relay.receive(True, asked(1) + asked(3)[len(PREFACE) :], 0.0)
     relay.receive(False, answer.serialize(), 0.0)
     relay.receive(False, GoAwayFrame(last_stream_id=3).serialize(), 0.0)
@@ -207,7 +207,7 @@ def test_a_farewell_names_what_the_server_has_done_even_if_the_client_has_no_ans
 
 
 def test_a_call_that_waits_when_the_server_leaves_never_arrives() -> None:
-    relay = relay_of(Meddled(Meddling.REORDER))
+    relay = relay_of(RpcFault(RpcFaultKind.REORDER))
     relay.receive(True, asked(1), 0.0)
     relay.to_server.clear()
     relay.receive(False, GoAwayFrame(last_stream_id=0).serialize(), 0.0)
@@ -215,7 +215,7 @@ def test_a_call_that_waits_when_the_server_leaves_never_arrives() -> None:
     assert heard(relay.to_server, preface=False) == []
 
 
-def test_what_waits_for_a_window_is_lost_when_its_way_is_cut() -> None:
+def test_data_that_waits_for_a_window_is_lost_when_its_way_is_cut() -> None:
     relay = relay_of()
     relay.receive(True, asked()[:-17], 0.0)
     for _ in range(5):

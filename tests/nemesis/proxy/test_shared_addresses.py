@@ -87,7 +87,7 @@ async def test_services_of_a_node_have_addresses_and_targets_of_their_own(nodes:
     await other.close()
 
 
-async def test_what_was_opened_during_a_cut_does_not_outlive_it(nodes: Nodes) -> None:
+async def test_connection_opened_during_a_cut_does_not_outlive_it(nodes: Nodes) -> None:
     await nodes.layer.impose([Link("a", "b")], Cut())
     peer = await nodes.dial("a", "peer")
     peer.send(b"late")

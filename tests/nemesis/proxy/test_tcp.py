@@ -100,7 +100,7 @@ async def test_new_connections_follow_the_target_old_ones_stay(cluster: Cluster)
     await moved.close()
 
 
-async def test_what_is_sent_before_the_target_answered_the_dial_is_not_lost(
+async def test_bytes_sent_before_the_target_answered_the_dial_are_not_lost(
     cluster: Cluster,
 ) -> None:
     near = await cluster.dial("a", "b")

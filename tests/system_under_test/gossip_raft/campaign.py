@@ -47,7 +47,7 @@ class Campaign:
         }
         plan = draw_plan(seed, given)
         world = replace(plan.world, node={**plan.world.node, **self.node})
-        schedule = plan_faults(plan.config, pace=RESTLESS, leader_first=False)
+        schedule = plan_faults(plan.options, pace=RESTLESS, leader_first=False)
         return simulate(replace(plan, schedule=schedule, world=world), mutant)
 
     def survived(self, seeds: int) -> list[Simulated]:

@@ -35,7 +35,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         ),
         "and the disk keeps what it said it has": (
             "test_killing_the_writer_loses_nothing_that_was_acknowledged",
-            "test_what_a_killed_process_left_in_the_page_cache_is_synced_before_it_counts",
+            "test_page_cache_of_a_killed_process_is_synced_before_it_counts",
         ),
     },
     "2": {
@@ -130,7 +130,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         "gossip never confirms": ("test_rule_9_gossip_about_the_leader_confirms_no_read",),
         "a lease within the stated drift": (
             "test_a_lease_ends_before_the_promise_even_on_a_clock_faster_by_the_drift",
-            "test_who_hears_the_leader_elects_no_other_for_a_time",
+            "test_node_that_hears_the_leader_elects_no_other_for_a_time",
             "golden/lease_reads",
             "golden/promises_survive_a_crash",
         ),
@@ -300,7 +300,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/delayed_and_repeated_messages",
         ),
         "pull before campaigning again": (
-            "test_who_did_not_win_pulls_from_a_longer_log_before_it_campaigns_again",
+            "test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again",
             "golden/pulls_before_it_campaigns_again",
         ),
         "check quorum, in both directions": (
@@ -329,7 +329,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/transfer_gives_up_the_lease",
         ),
         "refused is definite, lost is not": (
-            "test_what_was_not_appended_is_refused_and_what_was_is_lost",
+            "test_write_is_refused_if_not_appended_and_lost_if_appended",
             "golden/pending_requests_of_a_deposed_leader",
         ),
     },
@@ -370,7 +370,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         ),
         "digests and deltas": (
             "test_one_exchange_gives_both_the_newest_of_everything",
-            "test_what_both_have_is_not_sent_again",
+            "test_record_that_both_have_is_not_sent_again",
             "test_that_it_was_sent_proves_nothing_that_it_was_answered_does",
             "test_whatever_is_lost_one_exchange_that_arrives_repairs_it",
             "test_a_node_that_starts_anew_is_told_everything_again",
@@ -383,8 +383,8 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         ),
         "probed by others before it counts as unreachable": (
             "test_a_suspect_is_probed_once_by_as_many_others_as_are_asked_for",
-            "test_it_counts_as_unreachable_when_the_probes_had_their_time_and_not_before",
-            "test_who_asked_for_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up",
+            "test_node_counts_as_unreachable_when_the_probes_had_their_time_and_not_before",
+            "test_requester_of_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up",
             "test_without_indirect_probes_suspicion_is_enough",
             "golden/probes_before_it_counts_as_unreachable",
         ),

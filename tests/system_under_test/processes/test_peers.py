@@ -11,7 +11,7 @@ from socket import AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM
 
 import pytest
 
-from hearsay.system_under_test.processes.peers import connected
+from hearsay.system_under_test.processes.peers import connected_pairs
 
 pytestmark = pytest.mark.live
 
@@ -67,20 +67,20 @@ def test_a_connection_is_found_even_before_it_is_accepted(
             server.listen()
         near.connect((dials, server.getsockname()[1]))
         with nodes_holding([near], [server], []) as roots:
-            assert connected(roots) == BOTH_WAYS
+            assert connected_pairs(roots) == BOTH_WAYS
 
 
 def test_a_connection_is_found_after_its_listener_is_closed() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         near, (far, _) = socket.create_connection(server.getsockname()), server.accept()
     with near, far, nodes_holding([near], [far]) as roots:
-        assert connected(roots) == BOTH_WAYS
+        assert connected_pairs(roots) == BOTH_WAYS
 
 
 def test_unix_sockets_are_found() -> None:
     near, far = socket.socketpair()
     with near, far, nodes_holding([near], [far]) as roots:
-        assert connected(roots) == BOTH_WAYS
+        assert connected_pairs(roots) == BOTH_WAYS
 
 
 def test_neither_a_proxy_nor_a_connection_to_oneself_joins_two_nodes() -> None:
@@ -93,4 +93,4 @@ def test_neither_a_proxy_nor_a_connection_to_oneself_joins_two_nodes() -> None:
         socket.create_connection(server.getsockname()) as to_itself,
         nodes_holding([to_proxy], [server, from_proxy, to_itself]) as roots,
     ):
-        assert connected(roots) == set()
+        assert connected_pairs(roots) == set()

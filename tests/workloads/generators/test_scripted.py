@@ -51,7 +51,7 @@ def test_the_script_of_a_journal_names_workers_and_leaves_out_answers() -> None:
     assert script_of(events, 2) == (ScriptedCall(at_ns=Nanos(3), worker=1, call=call),)
 
 
-def test_what_was_called_because_of_an_answer_may_be_called_after_it() -> None:
+def test_call_made_because_of_an_answer_may_be_made_after_it() -> None:
     call = Write("k", 1)
     events = (
         Completed(time=Nanos(4), op=0, process=ProcessId(5), outcome=Ok()),

@@ -53,6 +53,10 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.kernels.jit import bare_inner_jit, bare_jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable
+from hearsay.checker.linearizability.search.compiled.counterexample import (
+    CompiledCounterexample,
+    ended_before,
+)
 from hearsay.checker.linearizability.search.compiled.layout import Operations, lay_out_guess
 from hearsay.checker.linearizability.search.compiled.problem import (
     DEADLINE,
@@ -69,8 +73,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Guess,
     Tried,
 )
-from hearsay.checker.linearizability.search.compiled.refuted import Refuted, ended_before
-from hearsay.checker.linearizability.search.compiled.rows import bit_of, copy, mixed, step
+from hearsay.checker.linearizability.search.compiled.rows import bit_of, copy, mix, step
 from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
     STEP_COSTS,
@@ -118,7 +121,7 @@ class DepthFirst:
         tried.scratch[_STATE] = operations.initial
         self._tried = with_known(tried, operations.steps)
 
-    def answer_within(self, work: int) -> Answer[Refuted] | None:
+    def answer_within(self, work: int) -> Answer[CompiledCounterexample] | None:
         """Advance the search for a while; return the answer, or None if there is none yet.
 
         ``work`` is the number of configurations to try. Each call of the Python model counts as
@@ -159,7 +162,7 @@ class DepthFirst:
         _find_places(self._tried)
         return True
 
-    def _refuted(self) -> Refuted:
+    def _refuted(self) -> CompiledCounterexample:
         """Return the proof of a violation after the search has tried all configurations.
 
         The proof names the earliest completion that no configuration got past.
@@ -169,7 +172,7 @@ class DepthFirst:
         ends = tried.pool[:rows][tried.deadline[:rows] == latest, _STATE]
         answered = np.flatnonzero(operations.completed != FOREVER)
         row = int(answered[self._guess.ended == latest][0])
-        return Refuted(
+        return CompiledCounterexample(
             row=row,
             returned=ended_before(operations, row),
             configurations=int(tried.scalars[EXPLORED]),
@@ -226,7 +229,7 @@ def _place(tried: Tried, row: Int64s) -> int:
     """Return the hash table index that holds the configuration ``row``, or where it would go."""
     key = np.int64(0)
     for word in range(row.size):
-        key = mixed(key ^ row[word])
+        key = mix(key ^ row[word])
     last = tried.places.size - 1
     at = key & last
     while tried.places[at]:

@@ -11,6 +11,7 @@ import numpy as np
 from hearsay.checker.base import Inconsistent, Model, State, SumModel, has_sums, has_values
 from hearsay.checker.kernels.jit import jit
 from hearsay.checker.linearizability.search.compiled.layout import Operations
+from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     ASK,
@@ -18,8 +19,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     REGISTER,
     TABLE,
 )
-from hearsay.checker.linearizability.search.compiled.rows import mixed
-from hearsay.checker.linearizability.search.compiled.told import told
+from hearsay.checker.linearizability.search.compiled.rows import mix
 from hearsay.checker.models.locks import Mutex
 from hearsay.checker.models.sets import SetModel
 from hearsay.histories.call import Call, Micro, Ok, Txn, Value
@@ -90,7 +90,7 @@ class Encoded(Generic[State]):
         rows: The position of each of these in the ``ops`` passed to ``encode``.
         states: The model's state for each state number; None for a counter, whose numbers are sums.
             A number past the end of this list stands for many states. For example, all strings that
-            are not a prefix of any read's answer share one number (see ``told.py``).
+            are not a prefix of any read's answer share one number (see ``precomputed.py``).
         steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
@@ -130,7 +130,7 @@ def encode(
     states: Sequence[Any] | None = None
     steps: Steps[State] | None = None
     bound = 0
-    known = told(examples, model, apart=apart)
+    known = precompute(examples, model, apart=apart)
     sums = _sums(answered, model, len(ops)) if has_sums(model) else None
     if sums is not None:
         mode, initial, pairs = COUNTER, *sums
@@ -205,10 +205,10 @@ def _sums(
     first = model.first_sum
     pairs: list[tuple[int, int]] = []
     for call, answer in answered:
-        told = model.adds(call, answer)
-        if told is None:
+        amount = model.adds(call, answer)
+        if amount is None:
             return None
-        need, added = told
+        need, added = amount
         if abs(first) + (count + 1) * abs(added) >= _SHIFT or abs(need or 0) >= _SHIFT:
             return None
         pairs.append((ANY if need is None else need + _SHIFT, added))
@@ -254,7 +254,7 @@ def _numbered(codes: Int64s) -> tuple[Int32s, Int64s]:
     first = np.empty(codes.size, dtype=np.int64)
     count = 0
     for at, code in enumerate(codes):
-        place = mixed(code) & (size - 1)
+        place = mix(code) & (size - 1)
         while places[place] >= 0 and codes[first[places[place]]] != code:
             place = (place + 1) & (size - 1)
         if places[place] < 0:

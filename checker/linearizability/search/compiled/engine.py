@@ -16,6 +16,10 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.search.compiled import kernel
+from hearsay.checker.linearizability.search.compiled.counterexample import (
+    CompiledCounterexample,
+    ended_before,
+)
 from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.layout import (
     KnownSteps,
@@ -48,7 +52,6 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Memory,
     Window,
 )
-from hearsay.checker.linearizability.search.compiled.refuted import Refuted, ended_before
 from hearsay.checker.linearizability.search.compiled.rows import compact, rehash
 from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
@@ -99,7 +102,7 @@ def decide(
     step: Step | None = None,
     traced: bool = False,
     look_ahead: bool = True,
-) -> Answer[Refuted]:
+) -> Answer[CompiledCounterexample]:
     """Decide whether these operations of one object are linearizable.
 
     This is a beam search: it drops all but a few configurations, and retries with more if it gets
@@ -131,7 +134,7 @@ def decide(
 
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
-) -> Answer[Refuted]:
+) -> Answer[CompiledCounterexample]:
     """Judge several objects separately, and return the worst answer, without a linearization.
 
     ``part`` has the object number of each op. For most objects, setting up a search costs more than
@@ -158,7 +161,7 @@ def _decide_each(
             pending += [rows[middle:], rows[:middle]]
             continue
         match answer:
-            case Refuted(row=row):
+            case CompiledCounterexample(row=row):
                 row = int(rows[row])
                 returned = ended_before(operations, row)
                 return replace(answer, row=row, returned=returned, ends=(), all_ends=False)
@@ -182,7 +185,7 @@ def _guessed(
 
 def decide_from_any_value(
     part: Operations, budget: Budget, *, look_ahead: bool = True
-) -> Answer[Refuted]:
+) -> Answer[CompiledCounterexample]:
     """Decide whether an excerpt of a register's history is linearizable from some initial value.
 
     An op marked in ``part.early`` was in flight when the excerpt began, so it may be done already.
@@ -215,7 +218,7 @@ class _Snapshot:
 class _Won(Exception):
     """The depth-first search finished before the breadth-first search."""
 
-    def __init__(self, answer: Answer[Refuted]) -> None:
+    def __init__(self, answer: Answer[CompiledCounterexample]) -> None:
         self.answer = answer
 
 
@@ -258,7 +261,7 @@ class _Run:
         """The depth-first search that takes turns with this breadth-first search."""
         self.foresees = True
         """True if the search looks ahead at later answers."""
-        self._shown: Refuted | None = None
+        self._shown: CompiledCounterexample | None = None
         self._exact = self._snapshot()
         """The last saved point of the search before the beam first dropped a configuration."""
         self._snapshots = [self._exact]
@@ -283,15 +286,15 @@ class _Run:
         """Load the model's precomputed state transitions, unless ``steps`` is None."""
         self._memory = with_known(self._memory, steps)
 
-    def answer(self) -> Answer[Refuted]:
+    def answer(self) -> Answer[CompiledCounterexample]:
         """Run a beam search that widens whenever it gets stuck, and return the answer."""
         return self._answered(self._probe)
 
-    def exact_answer(self) -> Answer[Refuted]:
+    def exact_answer(self) -> Answer[CompiledCounterexample]:
         """Search without ever dropping a configuration, and return the answer."""
         return self._answered(lambda: self._advance(0, until=-1))
 
-    def _answered(self, search: Callable[[], int]) -> Answer[Refuted]:
+    def _answered(self, search: Callable[[], int]) -> Answer[CompiledCounterexample]:
         try:
             status = search()
         except _Won as won:
@@ -356,7 +359,7 @@ class _Run:
             if status == FINISHED or not self._memory.scalars[TRUNCATED]:
                 return status
 
-    def _counted(self, whole: Operations) -> Refuted | None:
+    def _counted(self, whole: Operations) -> CompiledCounterexample | None:
         """Return a proof that some value appeared more often than it was written, or None.
 
         Counting is fast. Searching for the same violation would try every way of choosing which
@@ -366,7 +369,7 @@ class _Run:
         if short is None:
             return None
         row = short.seers[-1]
-        return Refuted(
+        return CompiledCounterexample(
             row=row,
             returned=ended_before(whole, row),
             configurations=int(self._memory.scalars[EXPLORED]),
@@ -374,7 +377,7 @@ class _Run:
             counted=short,
         )
 
-    def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
+    def _refuted_nearby(self, whole: Operations, row: int) -> CompiledCounterexample | None:
         """Look for a violation in short excerpts of the history; return its proof, or None.
 
         The search is stuck at the completion of op number ``row``. With look-ahead (``foresees``),
@@ -384,13 +387,13 @@ class _Run:
         for size in _NEARBY_SIZES:
             rows, part = stretch(whole, row, size, beyond=size if self.foresees else 0)
             found = decide_from_any_value(part, self._budget)
-            if not isinstance(found, Refuted):
+            if not isinstance(found, CompiledCounterexample):
                 continue
             if not self.foresees:
                 return replace(self._refuted(), all_ends=False)
-            stuck = int(rows[found.row])
-            returned = ended_before(whole, stuck)
-            return replace(found, row=stuck, returned=returned, within=(rows, part))
+            counterexample = int(rows[found.row])
+            returned = ended_before(whole, counterexample)
+            return replace(found, row=counterexample, returned=returned, within=(rows, part))
         return None
 
     def _advance(self, width: int, until: int) -> int:
@@ -512,14 +515,14 @@ class _Run:
 
     # -- answers
 
-    def _refuted(self) -> Refuted:
+    def _refuted(self) -> CompiledCounterexample:
         memory = self._memory
         ends: dict[int, tuple[int, ...]] = {}
         for at in range(int(memory.scalars[POOL])):
             state = int(memory.pool[at, 0])
             if state not in ends:
                 ends[state] = self._trail(int(memory.pool_trail[at])) if self._traced else ()
-        return Refuted(
+        return CompiledCounterexample(
             row=self._row_of(int(memory.scalars[EVENT])),
             returned=int(memory.scalars[RETURNED]),
             configurations=int(memory.scalars[EXPLORED]),

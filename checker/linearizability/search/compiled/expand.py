@@ -23,10 +23,10 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Window,
 )
 from hearsay.checker.linearizability.search.compiled.rows import (
+    append_to_trail,
     bit_of,
     copy,
     insert,
-    logged,
     lowest,
     step,
 )
@@ -167,7 +167,7 @@ def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, ne
         if least == 2**31:
             return trail
         last = least
-        trail = logged(memory, trail, least)
+        trail = append_to_trail(memory, trail, least)
 
 
 @bare_inner_jit
@@ -210,7 +210,7 @@ def _arrive(
             slot = problem.slot[op]
             hidden[1 + (slot >> 6)] &= ~bit_of(slot)
         trail = _log(window, memory, trail, np.int64(1), memory.pool[source], hidden)
-        trail = logged(memory, trail, op)
+        trail = append_to_trail(memory, trail, op)
         memory.pool_trail[at] = _log(window, memory, trail, 1 + words, before, settled)
     return at != -2
 

@@ -61,7 +61,13 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Problem,
     Window,
 )
-from hearsay.checker.linearizability.search.compiled.rows import bit_of, copy, insert, logged, step
+from hearsay.checker.linearizability.search.compiled.rows import (
+    append_to_trail,
+    bit_of,
+    copy,
+    insert,
+    step,
+)
 
 
 @bare_inner_jit
@@ -179,7 +185,9 @@ def _invoke(
         if after >= 0:
             memory.frontier[at, place] &= ~bit
             if traced:
-                memory.frontier_trail[at] = logged(memory, np.int64(memory.frontier_trail[at]), op)
+                memory.frontier_trail[at] = append_to_trail(
+                    memory, np.int64(memory.frontier_trail[at]), op
+                )
     return FINISHED
 
 

@@ -55,7 +55,7 @@ _NUMBERS[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np
 
 
 @bare_inner_jit
-def mixed(word: int) -> int:
+def mix(word: int) -> int:
     """Hash a word to a non-negative number with the finalizer of MurmurHash3."""
     bits = np.uint64(word)
     bits ^= bits >> np.uint64(33)
@@ -101,7 +101,7 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
         return state if put[kind] == ANY else put[kind]
     key = state * np.int64(need.size) + kind
     last = memory.step_keys.size - 1
-    at = mixed(key) & last
+    at = mix(key) & last
     while memory.step_keys[at] != -1:
         if memory.step_keys[at] == key:
             return memory.step_values[at]
@@ -216,8 +216,8 @@ def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
     key = row[0] * 2 + flag
     for at in range(1, 1 + words):
-        key = mixed(key) ^ row[at]
-    return mixed(key) & (memory.heads.size - 1)
+        key = mix(key) ^ row[at]
+    return mix(key) & (memory.heads.size - 1)
 
 
 @bare_inner_jit
@@ -252,7 +252,7 @@ def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
     """Add state transitions to the hash table in ``memory``, which must have room for them."""
     last = memory.step_keys.size - 1
     for number in range(keys.size):
-        at = mixed(keys[number]) & last
+        at = mix(keys[number]) & last
         while memory.step_keys[at] != -1 and memory.step_keys[at] != keys[number]:
             at = (at + 1) & last
         memory.step_keys[at] = keys[number]
@@ -308,7 +308,7 @@ def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
 
 
 @bare_inner_jit
-def logged(memory: Memory, trail: int, op: int) -> int:
+def append_to_trail(memory: Memory, trail: int, op: int) -> int:
     """Append ``op`` to a recorded linearization, and return the index of the new entry.
 
     The linearization is a linked list whose last entry so far is ``memory.trail_op[trail]``.

@@ -10,20 +10,20 @@ import numpy as np
 
 from hearsay.checker.base import Budget, Inconsistent, Model, State
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.overdrawn import NOBODY, Overdrawn
-from hearsay.checker.linearizability.search.compiled.refuted import Refuted
 from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS
 from hearsay.checker.linearizability.search.search import (
     Counted,
     DeadEnd,
-    Stuck,
+    SearchCounterexample,
 )
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.columns import Columns, Int64s
-from hearsay.histories.op import FOREVER, Op, changed
+from hearsay.histories.op import FOREVER, Op, replace_fields
 
 _OPEN: Final = Indeterminate("in flight at the start or end of the interval shown")
 
@@ -36,7 +36,7 @@ def search_window(
     traced: bool = False,
     looks_ahead: bool = True,
     columns: Columns | None = None,
-) -> Answer[Stuck]:
+) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable, however many there are.
 
     The arguments are those of the Python ``search``, plus the ``columns`` of ``ops`` if the caller
@@ -58,10 +58,10 @@ def search_window(
                 answer,
                 order=lambda: np.array(_indices(ops, encoded, order().tolist()), dtype=np.int64),
             )
-        case Refuted(row=row, returned=returned, counted=counted, within=within):
+        case CompiledCounterexample(row=row, returned=returned, counted=counted, within=within):
             op = ops[encoded.rows[row]]
             known = _known_ends(encoded, answer)
-            return Stuck(
+            return SearchCounterexample(
                 op=op,
                 explained=returned,
                 dead_ends=_dead_ends(ops, encoded, model, op, known),
@@ -97,22 +97,24 @@ class Nearby(Generic[State]):
         self.left_open = False
         open_ones = (part.completed == FOREVER).tolist()
         self.ops = [
-            changed(op, outcome=_OPEN, completed=FOREVER) if is_open else op
+            replace_fields(op, outcome=_OPEN, completed=FOREVER) if is_open else op
             for op, is_open in zip(self._original(range(rows.size)), open_ones, strict=True)
         ]
 
     def _original(self, positions: Sequence[int]) -> list[Op]:
         return [self._whole[self._encoded.rows[self._rows[at]]] for at in positions]
 
-    def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
+    def counterexample(
+        self, positions: Sequence[int], budget: Budget
+    ) -> SearchCounterexample | None:
         part = self._part.only(np.array(positions, dtype=np.int64))
         answer = decide_from_any_value(part, budget, look_ahead=False)
         self.left_open |= isinstance(answer, Undecided)
-        if not isinstance(answer, Refuted):
+        if not isinstance(answer, CompiledCounterexample):
             return None
         op = self._original(positions)[answer.row]
         known = _known_ends(self._encoded, answer)
-        return Stuck(
+        return SearchCounterexample(
             op=op,
             explained=answer.returned,
             dead_ends=_dead_ends(self._whole, self._encoded, self._model, op, known),
@@ -138,7 +140,7 @@ class Refuter(Generic[State]):
         steps = self._encoded.steps
         answer = decide(part, budget, step=None if steps is None else self._step)
         self.work += rows.size + answer.configurations
-        return None if isinstance(answer, Undecided) else isinstance(answer, Refuted)
+        return None if isinstance(answer, Undecided) else isinstance(answer, CompiledCounterexample)
 
     def _step(self, state: int, kind: int) -> int:
         assert self._encoded.steps is not None
@@ -159,25 +161,31 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
     return tuple(ops[encoded.rows[row]].index for row in rows)
 
 
-def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
-    """Return ``refuted`` with only those final states (``ends``) that a report can print.
+def _known_ends(
+    encoded: Encoded[State], counterexample: CompiledCounterexample
+) -> CompiledCounterexample:
+    """Return ``counterexample`` with only those final states (``ends``) that a report can print.
 
     A state number past the end of ``encoded.states`` cannot be printed, because it stands for many
     model states at once, such as all strings that are not a prefix of any read's answer.
     """
     if encoded.states is None:
-        return refuted
-    known = tuple(end for end in refuted.ends if end[0] < len(encoded.states))
-    all_ends = refuted.all_ends and len(known) == len(refuted.ends)
-    return replace(refuted, ends=known, all_ends=all_ends)
+        return counterexample
+    known = tuple(end for end in counterexample.ends if end[0] < len(encoded.states))
+    all_ends = counterexample.all_ends and len(known) == len(counterexample.ends)
+    return replace(counterexample, ends=known, all_ends=all_ends)
 
 
 def _dead_ends(
-    ops: Sequence[Op], encoded: Encoded[State], model: Model[State], op: Op, refuted: Refuted
+    ops: Sequence[Op],
+    encoded: Encoded[State],
+    model: Model[State],
+    op: Op,
+    counterexample: CompiledCounterexample,
 ) -> tuple[DeadEnd, ...]:
     assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
     ends: list[DeadEnd] = []
-    for number, order in refuted.ends:
+    for number, order in counterexample.ends:
         state = encoded.state(number)
         after = model.step(state, op.call, op.outcome)
         if isinstance(after, Inconsistent):

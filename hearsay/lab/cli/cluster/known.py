@@ -34,7 +34,7 @@ def known_cluster(configuration: Path | None, data: Path) -> Configuration:
     return load_configuration(file)
 
 
-def secured(known: Configuration, *newcomers: str) -> Security | None:
+def set_up_tls(known: Configuration, *newcomers: str) -> Security | None:
     """Create the missing TLS certificates, and return the TLS settings for clients.
 
     ``newcomers`` names nodes that need a certificate but are not yet in the configuration. Return

@@ -11,7 +11,7 @@ from typing import Final, assert_never
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, secured
+from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, set_up_tls
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
     Administration,
@@ -85,7 +85,7 @@ async def _ask(known: Configuration, request: Administration) -> Results | Unava
 
 
 def _administrator(known: Configuration) -> Administrator:
-    return Administrator(known.addresses, known.cluster, secured(known))
+    return Administrator(known.addresses, known.cluster, set_up_tls(known))
 
 
 def _conclude(answer: Results | Unavailable | Lost, success: str) -> ExitCode:
@@ -146,7 +146,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
         console.print(str(death), style="red")
         stop.set()
 
-    secured(known, spec.id)
+    set_up_tls(known, spec.id)
     process = NodeProcess(known.cluster, spec, died)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):

@@ -12,7 +12,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.files import replace_file, writing
-from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, secured
+from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, set_up_tls
 from hearsay.lab.cli.cluster.status import has_held_an_election
 from hearsay.limits import not_a_bug
 from hearsay.operating_system import require_linux
@@ -145,7 +145,7 @@ def _secure(known: Configuration) -> None:
     """Make the certificates that are missing, and say where they are."""
     if known.tls is not None:
         new = "" if known.tls.exists() else "  (new; copy this directory to the other machines)"
-        secured(known)
+        set_up_tls(known)
         Terminal().print(f"certificates  {known.tls}{new}")
 
 

@@ -71,7 +71,7 @@ def with_rests(
     return after
 
 
-def simplified(members: Sequence[CensusNode]) -> list[CensusNode]:
+def simplify(members: Sequence[CensusNode]) -> list[CensusNode]:
     """Drop the parts of the state that can no longer affect anything.
 
     1. A candidate that can no longer get enough votes counts as a follower.

@@ -31,7 +31,7 @@ def broken_invariant(members: Sequence[CensusNode], committed: Log) -> str:
     return ""
 
 
-def agreed(one: Log, other: Log) -> Log | None:
+def agreed_log(one: Log, other: Log) -> Log | None:
     """Return the longer of two committed logs; ``None`` if neither is a prefix of the other."""
     longer, shorter = (one, other) if len(one) >= len(other) else (other, one)
     return longer if _holds(longer, shorter) else None

@@ -59,7 +59,7 @@ SILENCE: Final = Nanos(10_000_000 * MS)
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
 """A clock advance that exceeds every possible election timeout."""
 
-CONFIG: Final = NodeConfig(
+OPTIONS: Final = NodeConfig(
     id=name_of(0),
     members=(name_of(0),),
     heartbeat_interval_ns=Nanos(1),
@@ -91,10 +91,10 @@ class NodeTemplate:
     @classmethod
     def of(cls, nodes: int, mutant: Mutant | None) -> NodeTemplate:
         members = tuple(map(name_of, range(nodes)))
-        configs = tuple(replace(CONFIG, id=member, members=members) for member in members)
+        all_options = tuple(replace(OPTIONS, id=member, members=members) for member in members)
         if mutant is None:
-            return cls(configs, Rules(), lambda storage: storage)
-        return cls(configs, mutant.rules(), mutant.storage)
+            return cls(all_options, Rules(), lambda storage: storage)
+        return cls(all_options, mutant.rules(), mutant.storage)
 
 
 class Participant:

@@ -15,9 +15,9 @@ from typing import Final, assert_never
 from hearsay.errors import BadInput
 from hearsay.lab.exploration.directed import JudgedWorld, findings
 from hearsay.lab.exploration.exhaustive.census import CensusNode
-from hearsay.lab.exploration.exhaustive.conversation import Conversation, Opening
 from hearsay.lab.exploration.exhaustive.invariants import broken_invariant
-from hearsay.lab.exploration.exhaustive.participant import CONFIG, MOMENT, PATIENCE, SILENCE
+from hearsay.lab.exploration.exhaustive.macro_step import MacroStep, Opening
+from hearsay.lab.exploration.exhaustive.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
 from hearsay.lab.exploration.exhaustive.rest import log_of, name_of, number_of
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
@@ -29,8 +29,8 @@ _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
 _OPENINGS: Final = {opening.value: opening for opening in Opening}
 
 
-def written(schedule: Sequence[Conversation]) -> str:
-    """Render ``schedule`` as text that ``parsed`` can read back, with "; " between the steps.
+def format_schedule(schedule: Sequence[MacroStep]) -> str:
+    """Render ``schedule`` as text that ``parse_schedule`` reads back, with "; " between steps.
 
     A step is one event and the exchange of messages that it sets off. ``timeout n0 n2 5 -2`` means:
 
@@ -52,8 +52,8 @@ def written(schedule: Sequence[Conversation]) -> str:
     )
 
 
-def parsed(text: str, nodes: int) -> tuple[Conversation, ...]:
-    """Parse the output of ``written``; ``nodes`` is the number of nodes in the cluster.
+def parse_schedule(text: str, nodes: int) -> tuple[MacroStep, ...]:
+    """Parse the output of ``format_schedule``; ``nodes`` is the number of nodes in the cluster.
 
     Raises:
         BadInput: A step is malformed, or names a node that the cluster does not have.
@@ -61,7 +61,7 @@ def parsed(text: str, nodes: int) -> tuple[Conversation, ...]:
     return tuple(_parsed_step(" ".join(step.split()), nodes) for step in text.split(";"))
 
 
-def _parsed_step(text: str, nodes: int) -> Conversation:
+def _parsed_step(text: str, nodes: int) -> MacroStep:
     match = _STEP.fullmatch(text)
     if match is None or match[1] not in _OPENINGS:
         known = ", ".join(_OPENINGS)
@@ -70,10 +70,10 @@ def _parsed_step(text: str, nodes: int) -> Conversation:
     if max(members) >= nodes or len(set(members)) < len(members):
         raise BadInput(f"{text!r} should name only nodes n0 to n{nodes - 1}, each at most once")
     lost = frozenset(-int(number) for number in match[4].split())
-    return Conversation(_OPENINGS[match[1]], members, lost, int(match[3]))
+    return MacroStep(_OPENINGS[match[1]], members, lost, int(match[3]))
 
 
-def told(step: Conversation) -> str:
+def describe_step(step: MacroStep) -> str:
     """Describe one step of a schedule in words, such as "a client sends a write to n0"."""
     first, *others = map(name_of, step.members)
     company = " and ".join(others)
@@ -99,8 +99,8 @@ class Stage(JudgedWorld):
 
     def __init__(self, nodes: int, bug: str | None) -> None:
         super().__init__()
-        for field in fields(CONFIG):
-            value = getattr(CONFIG, field.name)
+        for field in fields(OPTIONS):
+            value = getattr(OPTIONS, field.name)
             if type(value) is int:
                 self._do_option([field.name, str(value)])
         if bug is not None:
@@ -116,7 +116,7 @@ class Stage(JudgedWorld):
             actor.start()
         return tuple(dict.fromkeys((*self._broken, *findings(self))))
 
-    def play(self, step: Conversation) -> list[str]:
+    def play(self, step: MacroStep) -> list[str]:
         """Replay one step of the search's schedule; return a line for each thing that happened."""
         members = [self.actors[name_of(node)] for node in step.members]
         pending, self.in_flight = self.in_flight, []
@@ -127,7 +127,7 @@ class Stage(JudgedWorld):
             self._restart(members)
             self._begin([])
             self._open(step.opening, members[0])
-        self._converse(step)
+        self._take_macro_step(step)
         lines = self._lines
         self._begin([m for m in (*pending, *self.in_flight) if self._may_come_late(m)])
         self._judge_state()
@@ -172,7 +172,7 @@ class Stage(JudgedWorld):
         if actor.alive:
             actor.tick()
 
-    def _converse(self, step: Conversation) -> None:
+    def _take_macro_step(self, step: MacroStep) -> None:
         present = set(map(name_of, step.members))
         under_way = deque[Message]()
         for number in range(1, step.end + 1):

@@ -12,16 +12,16 @@ from hearsay.lab.exploration.directed import LINEARIZABILITY
 from hearsay.lab.exploration.exhaustive.census import (
     CensusNode,
     rests_of,
-    simplified,
+    simplify,
     with_rests,
 )
-from hearsay.lab.exploration.exhaustive.conversation import (
-    Conversation,
-    ConversationEnd,
+from hearsay.lab.exploration.exhaustive.invariants import agreed_log, broken_invariant
+from hearsay.lab.exploration.exhaustive.macro_step import (
+    MacroStep,
+    MacroStepEnd,
     Opening,
     endings,
 )
-from hearsay.lab.exploration.exhaustive.invariants import agreed, broken_invariant
 from hearsay.lab.exploration.exhaustive.participant import NodeTemplate
 from hearsay.lab.exploration.exhaustive.rest import Log, Number, Rest
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -59,7 +59,7 @@ longest log that was ever committed.
 class Transition(NamedTuple):
     """A search step and the cluster's state after it; ``broken`` names a broken rule, or is ""."""
 
-    conversation: Conversation
+    macro_step: MacroStep
     members: Sequence[CensusNode]
     committed: Log
     broken: str
@@ -71,7 +71,7 @@ class Explored:
 
     Attributes:
         states: The number of different states that it saw.
-        conversations: The number of message exchanges that it ran. Each is run once, and its
+        macro_steps: The number of message exchanges that it ran. Each is run once, and its
             results are reused wherever the same event hits nodes in the same states.
         steps: The search has tried every schedule with at most this many steps.
         complete: True if the search is exhaustive: longer schedules reach no new state.
@@ -80,11 +80,11 @@ class Explored:
     """
 
     states: int
-    conversations: int
+    macro_steps: int
     steps: int
     complete: bool = False
     broken: str = ""
-    schedule: tuple[Conversation, ...] = ()
+    schedule: tuple[MacroStep, ...] = ()
 
 
 class Search:
@@ -96,9 +96,7 @@ class Search:
         self._numbers: dict[CensusNode | Log, int] = {}
         self._members: dict[int, CensusNode] = {}
         self._logs: dict[int, Log] = {}
-        self._endings: dict[
-            tuple[Opening, tuple[Rest, ...]], dict[ConversationEnd, Conversation]
-        ] = {}
+        self._endings: dict[tuple[Opening, tuple[Rest, ...]], dict[MacroStepEnd, MacroStep]] = {}
         self._start = (CensusNode(),) * scope.nodes
         self.before: dict[State, State | None] = {self.state_of(self._start, ()): None}
 
@@ -134,7 +132,7 @@ class Search:
     def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:
         """Encode a cluster as a ``State``, dropping node names and whatever cannot matter later."""
         numbers = []
-        for member in simplified(members):
+        for member in simplify(members):
             number = self._number(member)
             self._members[number] = member
             numbers.append(number)
@@ -149,9 +147,9 @@ class Search:
         return [self._members[number] for number in state[:-1]], self._logs[state[-1]]
 
     def _explored(self, steps: int) -> Explored:
-        return Explored(states=len(self.before), conversations=len(self._endings), steps=steps)
+        return Explored(states=len(self.before), macro_steps=len(self._endings), steps=steps)
 
-    def _way_to(self, state: State, last: State, broken: str) -> tuple[Conversation, ...]:
+    def _way_to(self, state: State, last: State, broken: str) -> tuple[MacroStep, ...]:
         """Return a schedule that leads from the initial state to ``state``, and then to ``last``.
 
         The search stores only the chain of states, without node names or the steps between them. To
@@ -172,8 +170,8 @@ class Search:
                 for step in self._steps(members, committed)
                 if (self.state_of(step.members, step.committed), step.broken) == wanted
             )
-            members, committed = simplified(step.members), step.committed
-            schedule.append(step.conversation)
+            members, committed = simplify(step.members), step.committed
+            schedule.append(step.macro_step)
         return tuple(schedule)
 
     # --- steps -----------------------------------------------------------------
@@ -191,7 +189,7 @@ class Search:
                 continue
             known.add(alike)
             for ending, way in self._endings_of(members, group, opening).items():
-                broken, longest = ending.broken, agreed(committed, ending.committed)
+                broken, longest = ending.broken, agreed_log(committed, ending.committed)
                 if not broken and longest is None:
                     broken = Invariant.STATE_MACHINE_SAFETY.kind
                 elif not broken and ending.read is not None and _lacks(ending.read, committed):
@@ -230,7 +228,7 @@ class Search:
 
     def _endings_of(
         self, members: Sequence[CensusNode], group: Sequence[Number], opening: Opening
-    ) -> dict[ConversationEnd, Conversation]:
+    ) -> dict[MacroStepEnd, MacroStep]:
         rests = rests_of(members, group)
         found = self._endings.get((opening, rests))
         if found is None:

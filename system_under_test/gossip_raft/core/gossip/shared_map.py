@@ -35,14 +35,14 @@ class SharedMap:
         self._has: dict[NodeId, dict[NodeId, Version]] = {}
         """The version of each node's gossip record that a peer is known to have, by peer."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
-        self._told: dict[NodeId, dict[NodeId, Digest]] = {}
+        self._digests: dict[NodeId, dict[NodeId, Digest]] = {}
         """The digests that each peer sent in a heartbeat that we have not yet answered."""
 
     def forget(self, peer: NodeId) -> None:
         """Forget which gossip records ``peer`` has: it restarted, or is no longer a member."""
         self._has.pop(peer, None)
         self._sent.pop(peer, None)
-        self._told.pop(peer, None)
+        self._digests.pop(peer, None)
 
     def hear(self, message: Message) -> None:
         """Learn from ``message`` which gossip records its sender has.
@@ -51,8 +51,8 @@ class SharedMap:
         """
         peer = NodeId(message.source)
         if type(message.body) is Heartbeat:  # A heartbeat lists the peer's whole map.
-            told = self._told[peer] = {known.node: known for known in message.digest}
-            self._has[peer] = dict(told)
+            digests = self._digests[peer] = {known.node: known for known in message.digest}
+            self._has[peer] = dict(digests)
         elif peer not in self._sent and len(message.gossip) <= 1:
             return  # The message has only the peer's own record, which we never send back.
         has = self._has.setdefault(peer, {})
@@ -89,10 +89,10 @@ class SharedMap:
         ``digest`` is a tuple that summarizes our record of each node. We skip a node if the
         heartbeat showed that the peer is up to date about it. We never skip the peer itself.
         """
-        told = self._told.pop(peer, NOTHING)
+        digests = self._digests.pop(peer, NOTHING)
         news = []
         for known in digest:
-            there = told.get(known.node)
+            there = digests.get(known.node)
             # The node is the same, so this compares incarnation, counter and beat.
             if there is None or known.node == peer or (there is not known and known > there):
                 news.append(known)

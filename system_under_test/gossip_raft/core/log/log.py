@@ -192,10 +192,10 @@ def common_point(own: tuple[Position, ...], source: tuple[Position, ...]) -> Pos
     If a term ends at index 5 in one log and at index 8 in the other, Raft's log matching guarantees
     that the logs are equal up to index 5.
     """
-    theirs: dict[Term, LogIndex] = {run.term: run.index for run in source}
+    source_ends: dict[Term, LogIndex] = {run.term: run.index for run in source}
     for run in reversed(own):
-        if run.term in theirs:
-            return Position(run.term, min(run.index, theirs[run.term]))
+        if run.term in source_ends:
+            return Position(run.term, min(run.index, source_ends[run.term]))
     return ORIGIN
 
 

@@ -199,7 +199,7 @@ class Writes:
     def _tell(self, waiter: Waiter, answer: Results | Lost | Unavailable) -> None:
         outbox = self._state.outbox
         if isinstance(answer, Results):
-            outbox.told.append(
+            outbox.sent_claims.append(
                 Answered(
                     index=answer.position.index,
                     term=answer.position.term,

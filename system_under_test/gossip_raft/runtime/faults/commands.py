@@ -97,12 +97,12 @@ class NodeSideFaults:
         await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
         decoder = msgspec.json.Decoder(NumberedCommand)
         while line := await lines.readline():
-            told = decoder.decode(line)
+            order = decoder.decode(line)
             log.warning(
-                "received a fault command", extra={"fields": msgspec.to_builtins(told.command)}
+                "received a fault command", extra={"fields": msgspec.to_builtins(order.command)}
             )
-            self._obey(told.command)
-            done = Done(told.number, self.clock.off_ns, self.files.hindered)
+            self._obey(order.command)
+            done = Done(order.number, self.clock.off_ns, self.files.hindered)
             sys.stdout.write(msgspec.json.encode(done).decode() + "\n")
             sys.stdout.flush()
 

@@ -113,7 +113,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GATEWAY, Serv
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
     CLIENTS,
     Security,
-    forged,
+    describe_forgery,
     security_of,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -319,7 +319,7 @@ class GatewayService:
         if self._security is not None:
             said_by = call.speaker
             if said_by != message.source or said_by not in self._connections.nodes:
-                problem = forged(said_by, message.source)
+                problem = describe_forgery(said_by, message.source)
                 call.refuse(grpc.StatusCode.PERMISSION_DENIED, problem)
                 return
         if isinstance(message.body, AckEntries):

@@ -1,7 +1,7 @@
 """gRPC plumbing for clients and servers: the table of methods, channels, and their options.
 
-Any client can call any method as a separate RPC. Our own nodes and clients send frequent calls over
-one long-lived stream per connection instead (see ``exchange``).
+Any client can call any method as a separate RPC. The built-in nodes and clients send frequent calls
+over one long-lived stream per connection instead (see ``exchange``).
 """
 
 from __future__ import annotations

@@ -110,10 +110,10 @@ def objection(identity: str, source: str, members: Collection[str]) -> str | Non
     Return ``None`` if it may. A node may use only its own name, a client any name but a member's.
     """
     may_speak = source not in members if identity == CLIENTS else source == identity
-    return None if may_speak else forged(identity, source)
+    return None if may_speak else describe_forgery(identity, source)
 
 
-def forged(identity: str, source: str) -> str:
+def describe_forgery(identity: str, source: str) -> str:
     """Return the error text for a sender that claims a name its certificate does not allow.
 
     ``identity`` is the name in the certificate, and ``source`` the name claimed in the message.

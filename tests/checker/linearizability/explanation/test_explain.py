@@ -12,7 +12,7 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.explanation.minimal import Reduced, minimal_part
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.search import Stuck
+from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import Mutex, OwnedMutex
 from hearsay.checker.models.queues import Queue
@@ -162,7 +162,7 @@ def test_a_failed_cas_tells_a_stale_value_as_well_as_a_read() -> None:
     assert "before the cas began" in anomaly.explanation
 
 
-def test_what_fits_no_template_is_still_told_truthfully() -> None:
+def test_violation_that_fits_no_template_is_still_explained_truthfully() -> None:
     anomaly = the_anomaly(
         """
         0: write x 1              [1, 30]
@@ -221,7 +221,7 @@ def test_values_changed_into_each_other_are_there_in_one_stretch() -> None:
     assert "That leaves no time for 18" in anomaly.explanation
 
 
-def test_what_an_unknown_cas_expected_later_is_no_evidence() -> None:
+def test_later_expectation_of_an_unknown_cas_is_no_evidence() -> None:
     anomaly = the_anomaly(
         """
         2: cas x 3 -> 0: unknown  [1, ?]
@@ -322,7 +322,7 @@ def test_two_holders_are_found_among_many_who_took_turns() -> None:
         assert anomaly.explanation.endswith("and neither had begun to release it by then")
 
 
-def test_what_an_algorithm_names_is_told() -> None:
+def test_explanation_gives_the_reason_that_an_algorithm_names() -> None:
     verdict = check(
         parse_history(
             """
@@ -401,7 +401,7 @@ def test_a_change_that_cannot_have_found_its_value_brings_nothing_back() -> None
     )
 
 
-def test_what_was_called_later_is_no_evidence() -> None:
+def test_later_call_is_no_evidence() -> None:
     anomaly = the_anomaly(
         """
         1: write x 1: ok                     [10, 12]
@@ -556,6 +556,6 @@ def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]
     history = parse_history("\n".join([*lines, "0: contains x 5 -> false [700, 701]"]))
     found = search_window(history.ops, SetModel(), Budget())
-    assert isinstance(found, Stuck)
+    assert isinstance(found, SearchCounterexample)
     anomaly = explain("x", history, found, SetModel(), Budget(deadline=lambda: True))
     assert all(index % 12 == 5 for index in anomaly.evidence[:-1])

@@ -19,8 +19,8 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
+from hearsay.judging.check_spec import CheckOptions
 from hearsay.judging.judge import judge
-from hearsay.judging.question import CheckOptions
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import python
 
@@ -259,7 +259,7 @@ def test_a_small_file_is_judged_without_what_takes_long_to_import(
         "from pathlib import Path\n"
         "from hearsay.checker.base import Budget\n"
         "from hearsay.cli.inspecting.check import FileOptions, check_file\n"
-        "from hearsay.judging.question import CheckOptions\n"
+        "from hearsay.judging.check_spec import CheckOptions\n"
         f"options = FileOptions(asked=CheckOptions(workload={workload!r}))\n"
         f"code = check_file(Path({str(path)!r}), options, Budget(), as_json=True)\n"
         f"print(code, [name for name in {without} if name in sys.modules])\n"

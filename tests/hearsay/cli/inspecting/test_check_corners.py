@@ -20,8 +20,8 @@ def edn(*calls: tuple[str, str, str]) -> str:
     """Return the EDN of successful calls, each given as function, value and answer."""
     return "".join(
         f"{{:process 0 :type :invoke :f :{f} :value {asked}}}\n"
-        f"{{:process 0 :type :ok :f :{f} :value {told}}}\n"
-        for f, asked, told in calls
+        f"{{:process 0 :type :ok :f :{f} :value {output}}}\n"
+        for f, asked, output in calls
     )
 
 
@@ -249,5 +249,5 @@ def test_one_answer_decides(name: str, tmp_path: Path) -> None:
         (f"{LISTS} pram", f"1: {BOTH} [0, 1]\n" + serial(f"{READ_BOTH} [1] | []")),
     ],
 )
-def test_what_was_not_checked_is_not_valid(options: str, text: str, tmp_path: Path) -> None:
+def test_unchecked_history_is_not_valid(options: str, text: str, tmp_path: Path) -> None:
     assert judged(tmp_path, options, text) is ExitCode.INCONCLUSIVE

@@ -159,15 +159,18 @@ def test_dbcop_shows_a_lost_update_only_if_both_committed(
 Exchange = tuple[Json, Json]
 
 
-def txn(action: Json, told: Json, *, expected: int | None = None, deleted: int = 0) -> Exchange:
+def txn(action: Json, output: Json, *, expected: int | None = None, deleted: int = 0) -> Exchange:
     conditions = None if expected is None else [{"Key": "a", "ExpectedRevision": expected}]
     asked = {"Type": "txn", "Txn": {"Conditions": conditions, "OperationsOnSuccess": [action]}}
-    return asked, told if "Error" in told else {"Txn": {"Results": [{"Deleted": deleted}]}, **told}
+    return asked, output if "Error" in output else {
+        "Txn": {"Results": [{"Deleted": deleted}]},
+        **output,
+    }
 
 
-def put(key: str, value: str, *, expected: int | None = None, **told: object) -> Exchange:
+def put(key: str, value: str, *, expected: int | None = None, **output: object) -> Exchange:
     action = {"Type": "put-operation", "Put": {"Key": key, "Value": {"Value": value}, "LeaseID": 7}}
-    return txn(action, told, expected=expected)
+    return txn(action, output, expected=expected)
 
 
 def delete(key: str, deleted: int) -> Exchange:
@@ -184,13 +187,13 @@ REVOKE: Exchange = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"Lea
 
 def report(folder: Path, exchanges: list[Exchange]) -> CompletedProcess[str]:
     """Check a report in which two clients take turns; a first put and get precede ``exchanges``."""
-    for at, (asked, told) in enumerate([put("a", "1", Revision=2), get({"a": "1"}), *exchanges]):
+    for at, (asked, output) in enumerate([put("a", "1", Revision=2), get({"a": "1"}), *exchanges]):
         path = folder / f"client-{at % 2}" / "operations.json"
         path.parent.mkdir(exist_ok=True)
         times = {"Call": 10 * at, "Return": 10 * at + 5}
         with path.open("a") as stream:
             json.dump(
-                {"ClientId": at % 2, "Input": asked, "Output": told, **times}, stream, indent=2
+                {"ClientId": at % 2, "Input": asked, "Output": output, **times}, stream, indent=2
             )
     return hearsay_here("check", folder, "--model", "key-value-store")
 

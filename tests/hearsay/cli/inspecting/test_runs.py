@@ -94,7 +94,7 @@ def test_a_moment_can_be_as_rough_as_one_likes(text: str) -> None:
 @pytest.mark.parametrize(
     "text", ["", "26", "2026-13", "2026-11-28 10", "7 days", "99999999999d", "9" * 5_000 + "d"]
 )
-def test_what_is_no_moment_is_refused(text: str) -> None:
+def test_malformed_moment_is_refused(text: str) -> None:
     with pytest.raises(BadInput, match="--since"):
         moment("--since", text)
 

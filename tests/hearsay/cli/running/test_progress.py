@@ -22,8 +22,8 @@ def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
     time = Nanos(40 * SECOND)
     progress = StatusLine(console, RunOptions(seed=1), lambda: time)
     with progress:
-        progress.entered(Phase.DRAINING, FOREVER)
-        progress.entered(Phase.SETTLING, Nanos(65 * SECOND))
+        progress.enter_phase(Phase.DRAINING, FOREVER)
+        progress.enter_phase(Phase.SETTLING, Nanos(65 * SECOND))
         time = Nanos(50 * SECOND)
     expected = "15 s" if is_terminal else "25 s"  # A terminal counts down.
     assert f"waiting for the nodes to agree, for at most {expected}" in shown.getvalue()

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from hearsay import judged_run
+from hearsay import run_and_judge
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import live_options, plan_faults
@@ -35,8 +35,8 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
 ) -> None:
     made, opened = list[Path](), list[str]()
 
-    def run_one(config: RunOptions, _: object, store: RunStore, *__: Any, **___: Any) -> Any:
-        run = stored(store.root, config, INVALID)
+    def run_one(options: RunOptions, _: object, store: RunStore, *__: Any, **___: Any) -> Any:
+        run = stored(store.root, options, INVALID)
         run.report.write_text("a report", encoding="utf-8")
         made.append(run.report)
         return command.MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=False)
@@ -81,10 +81,10 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
         return ending
 
     monkeypatch.setattr(command, "run_live", run_live)
-    config = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
+    options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     is_killed = isinstance(ending, KeyboardInterrupt)
     with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
-        command.run_one(config, plan_faults(config), RunStore(tmp_path), (), Terminal())
+        command.run_one(options, plan_faults(options), RunStore(tmp_path), (), Terminal())
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
     said = f"not judged; to judge it: hearsay check {node.parents[1]}"
@@ -99,10 +99,10 @@ def test_an_interrupted_run_of_a_campaign_keeps_no_data_of_its_nodes(
         (run.nodes / "n0" / "server.log").write_text("ready")
         return Incomplete("interrupted", ExitCode.INCONCLUSIVE)
 
-    monkeypatch.setattr(judged_run, "run_live", run_live)
-    config = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
+    monkeypatch.setattr(run_and_judge, "run_live", run_live)
+    options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     with pytest.raises(EnvironmentFailure, match="interrupted"):
-        judged_run.judged_live(RunStore(tmp_path), config, check_seconds=1)
+        run_and_judge.run_and_judge_live(RunStore(tmp_path), options, check_seconds=1)
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert [path.name for path in node.iterdir()] == ["server.log"]
 

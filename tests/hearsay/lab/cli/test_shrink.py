@@ -45,7 +45,7 @@ def test_a_valid_run_is_nothing_to_shrink(tmp_path: Path) -> None:
 
 def test_a_live_run_must_be_judged_before_it_is_shrunk(tmp_path: Path) -> None:
     plan = draw_plan(1, PLAIN)
-    RunStore(tmp_path).create(record_of(plan.config, "hearsay run --seed 1", (), 17))
+    RunStore(tmp_path).create(record_of(plan.options, "hearsay run --seed 1", (), 17))
     done = hearsay_here("shrink", "latest", "--store", tmp_path)
     assert done.returncode == 2, done
     assert "not judged yet" in done.stderr

@@ -15,7 +15,7 @@ from rich.console import Console
 
 from hearsay.cli.words import SCREEN_ROWS
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.quantities import counted
+from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
 from hearsay.lab.exploration.explorers import Trial
 from hearsay.lab.exploration.swarm import draw_plan
@@ -43,7 +43,7 @@ VALID: Final = JudgedSeed(
 
 
 @pytest.mark.deep
-def test_who_breaks_it_off_twice_is_told_what_was_judged_all_the_same(tmp_path: Path) -> None:
+def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
     # SIGINT can arrive twice when somebody interrupts the whole process group.
     process = subprocess.Popen(
         command(
@@ -86,7 +86,7 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     assert done.returncode == ExitCode.INVALID, done
     runs = list(RunStore(tmp_path).runs())
     assert 1 <= len(runs) < 99999
-    assert f"{counted(len(runs), 'seed')}: " in done.stdout
+    assert f"{format_count(len(runs), 'seed')}: " in done.stdout
     assert all(run.verdict.exists() for run in runs)
     screen = done.stdout.splitlines()[-SCREEN_ROWS:]
     assert any(" invalid; the first is seed " in line for line in screen)
@@ -94,7 +94,7 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     assert [line.split()[0] for line in screen[-2:]] == ["report", "repeat"]
 
 
-def test_who_types_a_number_is_told_that_it_is_one_seed() -> None:
+def test_single_number_is_reported_as_one_seed() -> None:
     said = "This runs only the seed 5; --seeds 0..4 runs 5 seeds."
     assert remark_on_one_seed("5") == said
     assert [remark_on_one_seed(text) for text in ("0", "1", "5..5", "0..4")] == [""] * 4

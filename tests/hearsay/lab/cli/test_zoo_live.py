@@ -21,8 +21,8 @@ BUG = "stale-read"
 def hunted(store: Path, monkeypatch: pytest.MonkeyPatch, *, is_cut_short: bool) -> tuple[str, ...]:
     """Hunt a bug while another process makes runs in the same store; return what was found."""
 
-    def make(config: RunOptions, *_: Any, **__: Any) -> MadeRun:
-        run = stored(store, config, INVALID)
+    def make(options: RunOptions, *_: Any, **__: Any) -> MadeRun:
+        run = stored(store, options, INVALID)
         stored(store, RunOptions(seed=9), None)
         return MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=is_cut_short)
 
@@ -31,7 +31,7 @@ def hunted(store: Path, monkeypatch: pytest.MonkeyPatch, *, is_cut_short: bool) 
     return row.found
 
 
-def test_what_others_do_in_the_same_store_does_not_matter(
+def test_other_runs_in_the_same_store_do_not_matter(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert hunted(tmp_path, monkeypatch, is_cut_short=False) == ("checker: lost update",)

@@ -1,6 +1,6 @@
 """A proxy can drop, repeat, delay or fail single calls, even if they share one gRPC stream.
 
-The two ends of the stream are the real client and server of Hearsay's own cluster.
+The two ends of the stream are the real client and server of the built-in cluster.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import pytest
 from hearsay.lab.cluster.calls import ExchangeCalls
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.protos.generated import gossip_raft_pb2 as wire
-from hearsay.system_under_test.conditions import Condition, Meddled, Meddling, Weather
+from hearsay.system_under_test.conditions import Condition, Lossy, RpcFault, RpcFaultKind
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
@@ -90,7 +90,7 @@ async def asked() -> AsyncIterator[Asked]:
 
 async def test_calls_that_nothing_meets_pass() -> None:
     async with asked() as server:
-        await server.impose(Weather())
+        await server.impose(Lossy())
         names = [f"h{number}" for number in range(200)]
         assert await asyncio.gather(*map(server.heartbeat, names)) == names
 
@@ -99,7 +99,7 @@ async def test_calls_that_nothing_meets_pass() -> None:
 async def test_dropped_requests_are_not_heard_and_others_are(how: str) -> None:
     async with asked() as server:
         method = "HeartbeatRPC" if how == "heartbeat" else "StatusRPC"
-        dropped = Meddled(Meddling.DROP_REQUEST, methods=(method,))
+        dropped = RpcFault(RpcFaultKind.DROP_REQUEST, methods=(method,))
         await server.impose(dropped)
         ask = server.heartbeat if how == "heartbeat" else server.status
         other = server.status if how == "heartbeat" else server.heartbeat
@@ -112,7 +112,7 @@ async def test_dropped_requests_are_not_heard_and_others_are(how: str) -> None:
 
 async def test_a_call_is_executed_whose_reply_is_dropped() -> None:
     async with asked() as server:
-        await server.impose(Meddled(Meddling.DROP_REPLY, methods=("HeartbeatRPC",)))
+        await server.impose(RpcFault(RpcFaultKind.DROP_REPLY, methods=("HeartbeatRPC",)))
         assert await server.heartbeat("silent", SHORT_S) == "DEADLINE_EXCEEDED"
         assert server.heard == ["HeartbeatRequest silent"]
         assert await server.status("told") == "told"
@@ -122,7 +122,7 @@ async def test_a_call_is_executed_whose_reply_is_dropped() -> None:
 
 async def test_a_repeated_request_is_heard_twice_and_answered_once() -> None:
     async with asked() as server:
-        await server.impose(Meddled(Meddling.DUPLICATE))
+        await server.impose(RpcFault(RpcFaultKind.DUPLICATE))
         assert await server.heartbeat("one") == "one"
         assert await server.heartbeat("two") == "two"
         assert server.heard.count("HeartbeatRequest one") == 2
@@ -133,7 +133,7 @@ async def test_a_repeated_request_is_heard_twice_and_answered_once() -> None:
 
 async def test_a_held_back_request_comes_when_that_is_lifted() -> None:
     async with asked() as server:
-        late = Meddled(Meddling.DELAY, methods=("HeartbeatRPC",), latency_ns=HOUR)
+        late = RpcFault(RpcFaultKind.DELAY, methods=("HeartbeatRPC",), latency_ns=HOUR)
         await server.impose(late)
         waiting = asyncio.ensure_future(server.heartbeat("late"))
         while not server.layer.counts(THERE).requests_delayed:
@@ -145,7 +145,7 @@ async def test_a_held_back_request_comes_when_that_is_lifted() -> None:
 
 async def test_a_request_is_overtaken_by_the_next() -> None:
     async with asked() as server:
-        await server.impose(Meddled(Meddling.REORDER, methods=("HeartbeatRPC",)))
+        await server.impose(RpcFault(RpcFaultKind.REORDER, methods=("HeartbeatRPC",)))
         first = asyncio.ensure_future(server.heartbeat("first"))
         while not server.heard:
             await server.status("overtaking")
@@ -156,24 +156,24 @@ async def test_a_request_is_overtaken_by_the_next() -> None:
 
 async def test_a_call_fails_with_the_status_that_was_asked_for() -> None:
     async with asked() as server:
-        await server.impose(Meddled(Meddling.FAIL, status=8))
+        await server.impose(RpcFault(RpcFaultKind.FAIL, status=8))
         assert await server.heartbeat("x") == "RESOURCE_EXHAUSTED"
         assert await server.status("y") == "RESOURCE_EXHAUSTED"
         assert server.heard == []
         assert "failed 2 requests on 1 link" in await server.layer.heal()
 
 
-async def test_weather_loses_replies_on_their_way_back() -> None:
+async def test_loss_loses_replies_on_their_way_back() -> None:
     async with asked() as server:
-        await server.impose(Weather(loss=1.0), BACK)
+        await server.impose(Lossy(loss=1.0), BACK)
         assert await server.heartbeat("x", SHORT_S) == "DEADLINE_EXCEEDED"
         assert server.heard == ["HeartbeatRequest x"]
         assert "dropped 1 reply" in await server.layer.heal()
 
 
-async def test_weather_holds_replies_up_and_they_come() -> None:
+async def test_loss_holds_replies_up_and_they_come() -> None:
     async with asked() as server:
-        await server.impose(Weather(straggling=1.0), BACK)
+        await server.impose(Lossy(straggling=1.0), BACK)
         names = [f"h{number}" for number in range(20)]
         assert await asyncio.gather(*map(server.heartbeat, names)) == names
         assert server.layer.counts(BACK).replies_delayed == 20

@@ -84,7 +84,7 @@ def test_nodes_that_pull_from_each_other_are_a_circle() -> None:
     )
 
 
-def test_who_is_behind_names_its_source_and_what_that_has() -> None:
+def test_lagging_node_names_its_source_and_what_that_has() -> None:
     statuses = {
         A: status(A, "leader", at(2, 9), leader=A),
         B: follower(B, at(2, 5), C),
@@ -185,12 +185,13 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
         if isinstance(verdict, Invalid):
             (settled,) = (event for event in simulated.events if isinstance(event, Settled))
             assert settled.waits
-            (told,) = (a for a in verdict.anomalies if a.kind == "never settles")
+            (anomaly,) = (a for a in verdict.anomalies if a.kind == "never settles")
             assert any(
-                f"{wait.node} waits for" in told.details[i] for i, wait in enumerate(settled.waits)
+                f"{wait.node} waits for" in anomaly.details[i]
+                for i, wait in enumerate(settled.waits)
             )
-            assert any("campaigned; votes: " in line for line in told.details)
-            if any(said in line for line in told.details):
+            assert any("campaigned; votes: " in line for line in anomaly.details)
+            if any(said in line for line in anomaly.details):
                 return
     pytest.fail("it never kept the cluster from rest for that reason")
 

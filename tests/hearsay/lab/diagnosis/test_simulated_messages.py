@@ -77,16 +77,16 @@ def test_traces_tell_where_a_write_was_acknowledged(
     heard: tuple[Simulated, CapturedMessages],
 ) -> None:
     simulated, captured = heard
-    history, config = simulated.history(), PLAN.config
-    writes = writes_of(history, workload(config.workload))
-    told = routes_from_traces(config, history, simulated.traces, writes)
+    history, options = simulated.history(), PLAN.options
+    writes = writes_of(history, workload(options.workload))
+    routes = routes_from_traces(options, history, simulated.traces, writes)
     seen = routes_from_attempts(by_operation(history, captured.attempts))
-    assert len(told) == len(history.ops)
+    assert len(routes) == len(history.ops)
     for op in history.ops:
-        contact = told[op.index].split()[1]
+        contact = routes[op.index].split()[1]
         assert seen[op.index].startswith(f"{contact} ")
         if isinstance(op.call, Read):
-            assert "acknowledged" not in told[op.index]
+            assert "acknowledged" not in routes[op.index]
         elif isinstance(op.outcome, Ok):
-            node = told[op.index].split("acknowledged by ")[1].split()[0]
+            node = routes[op.index].split("acknowledged by ")[1].split()[0]
             assert f"{node} answered" in seen[op.index]

@@ -50,7 +50,7 @@ TRACES: dict[str, list[NodeEvent]] = {
 
 
 @pytest.mark.parametrize(
-    ("held", "told"),
+    ("held", "expected"),
     [
         (fault("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"), "n0 had no connection to n1 and n2"),
         (fault("one-way", "n0", "n1 -x-> n0"), "n0 heard nothing from n1"),
@@ -60,16 +60,18 @@ TRACES: dict[str, list[NodeEvent]] = {
     ],
     ids=["cut off", "deaf", "mute", "paused", "another node"],
 )
-def test_a_fault_is_named_if_it_held_the_node_at_that_moment(held: FaultWindow, told: str) -> None:
+def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
+    held: FaultWindow, expected: str
+) -> None:
     around = Surroundings([held], {})
     assert around.explain(violation("commit rule")).said == (
-        told and f"{told} ({held.kind} since 2.000 s)"
+        expected and f"{expected} ({held.kind} since 2.000 s)"
     )
     assert around.faults_of("n0", 5 * SECOND) == ""
 
 
 @pytest.mark.parametrize(
-    ("found", "told"),
+    ("found", "expected"),
     [
         (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
@@ -82,13 +84,13 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(held: FaultWindow, 
     ],
     ids=["two votes", "behind", "role", "assertion", "other death"],
 )
-def test_traces_tell_what_led_to_a_violation(found: Anomaly, told: str) -> None:
-    assert Surroundings([], TRACES).explain(found).said == told
+def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
+    assert Surroundings([], TRACES).explain(found).said == expected
     # Times of nodes with wrong clocks cannot be compared.
     assert Surroundings([fault("bump-clock", "n1")], TRACES).explain(found).said == ""
 
 
-def test_who_voted_for_a_candidate_with_an_older_log_is_named() -> None:
+def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
     traces: dict[str, list[NodeEvent]] = {
         "n0": [
             Appended(at=1, index=6, term=1, digest=0),
@@ -156,8 +158,10 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
     around = Surroundings([fault("lose-disk", "n0")], {"n0": [empty]})
-    told = around.explain(violation("terms never go back")).said
-    assert told.startswith("a fault destroyed data of n0 (lose-disk at 2.000 s); a correct node ")
+    sentences = around.explain(violation("terms never go back")).said
+    assert sentences.startswith(
+        "a fault destroyed data of n0 (lose-disk at 2.000 s); a correct node "
+    )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
     assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
         "a fault had stopped n0 (lose-power at 2.000 s)"

@@ -49,8 +49,8 @@ def test_a_hunt_ends_when_its_seconds_are_spent() -> None:
 
 def test_a_guided_run_has_the_faults_that_the_bug_needs() -> None:
     plan = plan_of(3, CATALOGUE["skips-sync"], guided=True)
-    assert "power" in plan.config.faults
-    assert plan.config.bug == "skips-sync"
+    assert "power" in plan.options.faults
+    assert plan.options.bug == "skips-sync"
 
 
 def test_a_bug_that_is_known_to_be_found_disappoints_when_missed() -> None:
@@ -70,7 +70,7 @@ def test_rows_come_in_the_order_of_the_catalogue_with_medians() -> None:
     assert (rows[0].caught, rows[0].runs) == (1, 6)
 
 
-def test_what_became_visible_first_is_named_first() -> None:
+def test_earliest_visible_failure_is_named_first() -> None:
     lost = Anomaly(kind="lost", source="s", evidence=(1,), explanation="e", at=9)
     dead = Anomaly(kind="dead", source="s", evidence=(), explanation="e", at=4)
     found = anomalies({"clients": Invalid((lost, lost)), "nodes": Invalid((dead,)), "x": valid()})

@@ -35,7 +35,7 @@ FRESH = partial(draw_plan, given={"workload": "register", "time_s": 5.0, "rate_h
 
 def states_of(plan: Plan) -> frozenset[int]:
     """Stand in for running ``plan``: return made-up abstract states, some common and some rare."""
-    rng = random.Random(msgspec.json.encode((plan.config, plan.schedule)).decode())
+    rng = random.Random(msgspec.json.encode((plan.options, plan.schedule)).decode())
     return frozenset(int(rng.paretovariate(0.5)) for _ in range(20))
 
 
@@ -61,14 +61,14 @@ def test_coverage_tries_near_what_was_new_and_never_just_the_same_again() -> Non
     descend = [plan for seed, plan in plans.items() if plan != FRESH(seed)]
     assert 80 < len(descend) < 170
     for plan in descend:
-        assert set(plan.config.reseeded) == set(STREAMS)
-        assert plan.world.nodes == plan.config.nodes
-    distinct = {repr((p.schedule, p.world, structs.replace(p.config, seed=0))) for p in descend}
+        assert set(plan.options.reseeded) == set(STREAMS)
+        assert plan.world.nodes == plan.options.nodes
+    distinct = {repr((p.schedule, p.world, structs.replace(p.options, seed=0))) for p in descend}
     # A few plans are equal, because two mutations may drop the same fault.
     assert len(distinct) > 0.97 * len(descend)
 
 
-def test_what_is_exchanged_fits_what_stays() -> None:
+def test_exchanged_part_of_a_plan_fits_the_rest() -> None:
     # A mutation must keep the nodes' limits in line with the network and clocks. Otherwise
     # correct nodes would be accused, for example because no link can carry their batches.
     descend = chosen(CoverageSearch(FRESH), range(600), random.Random(0)).values()
@@ -79,12 +79,12 @@ def test_what_is_exchanged_fits_what_stays() -> None:
     assert len({plan.world.network.entries_bytes_max for plan in descend}) == 2
 
 
-def test_what_follows_the_streams_of_another_run_is_that_run() -> None:
+def test_run_that_follows_the_streams_of_another_is_that_run() -> None:
     plan = FRESH(3)
-    config = structs.replace(
-        plan.config, seed=77, reseeded=dict.fromkeys(STREAMS, plan.config.seed)
+    options = structs.replace(
+        plan.options, seed=77, reseeded=dict.fromkeys(STREAMS, plan.options.seed)
     )
-    again = simulate(Plan(config=config, schedule=plan.schedule, world=plan.world))
+    again = simulate(Plan(options=options, schedule=plan.schedule, world=plan.world))
     assert list(lines(again)) == list(lines(simulate(plan)))
 
 
@@ -97,8 +97,8 @@ def run() -> Simulated:
 
 @pytest.mark.parametrize("stream", deep_after(2, STREAMS))
 def test_a_stream_that_is_drawn_anew_changes_the_run(run: Simulated, stream: str) -> None:
-    config = structs.replace(run.plan.config, reseeded={stream: 1234})
-    other = simulate(Plan(config=config, schedule=run.plan.schedule, world=run.plan.world))
+    options = structs.replace(run.plan.options, reseeded={stream: 1234})
+    other = simulate(Plan(options=options, schedule=run.plan.schedule, world=run.plan.world))
     assert list(lines(other)) != list(lines(run))
 
 
@@ -131,7 +131,7 @@ def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
     )
     assert plan.world.network.priorities is not None
     assert plan.world.network.priorities.until_ns == plan.schedule.steps[-1].at_ns
-    assert list(lines(simulate(plan))) != list(lines(simulate(FRESH(plan.config.seed))))
+    assert list(lines(simulate(plan))) != list(lines(simulate(FRESH(plan.options.seed))))
 
 
 def test_an_explorer_that_there_is_not_is_refused() -> None:

@@ -27,7 +27,7 @@ def plans(*needs: Need) -> list[Plan]:
 def test_the_faults_that_are_needed_are_planned(need: Need) -> None:
     kinds = {kind_of(step.fault) for plan in plans(need) for step in plan.schedule.steps}
     assert len(kinds - {"heal-all"}) >= 1
-    assert all(set(FAULTS_FOR[need]) == set(plan.config.faults) for plan in plans(need))
+    assert all(set(FAULTS_FOR[need]) == set(plan.options.faults) for plan in plans(need))
 
 
 def test_peace_is_such_that_promises_of_time_can_be_judged() -> None:
@@ -59,10 +59,10 @@ def test_limits_are_small_where_they_are_to_be_reached() -> None:
 
 
 def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
-    assert {plan.config.rate_hz for plan in plans(Need.QUIET, Need.FLAPPING)} == {QUIET_HZ}
+    assert {plan.options.rate_hz for plan in plans(Need.QUIET, Need.FLAPPING)} == {QUIET_HZ}
     overlapping = plans(Need.OVERLAP, Need.FLAPPING)
-    assert {plan.config.at_once for plan in overlapping} == {OVERLAPPING}
-    assert {plan.config.at_once for plan in plans(Need.FLAPPING)} == {1}
+    assert {plan.options.at_once for plan in overlapping} == {OVERLAPPING}
+    assert {plan.options.at_once for plan in plans(Need.FLAPPING)} == {1}
 
 
 @pytest.mark.parametrize(
@@ -97,5 +97,5 @@ def test_correct_nodes_get_by_turns_what_every_bug_needs() -> None:
         alike = plan_of(number, mutant, guided=True)
         assert plan.world == alike.world
         assert plan.schedule == alike.schedule
-        assert plan.config.bug is None
+        assert plan.options.bug is None
     assert CORRECT not in CATALOGUE

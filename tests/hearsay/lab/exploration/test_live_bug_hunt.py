@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
-from hearsay.lab.exploration.live_bug_hunt import live_config, why_not_live
+from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
 from hearsay.runs.resolve import check_options
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
@@ -17,15 +17,15 @@ def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:
     live = [name for name, reason in reasons.items() if reason is None]
     assert len(live) >= 30
     for name in live:
-        config = live_config(CATALOGUE[name], 1, 10.0)
-        check_options(config)
-        assert plan_faults(config).steps
+        options = options_of_live_run(CATALOGUE[name], 1, 10.0)
+        check_options(options)
+        assert plan_faults(options).steps
 
 
 def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> None:
-    config = live_config(CATALOGUE["lease-after-sleep"], 1, 10.0)
-    assert (config.faults, config.reads, config.workload) == (("pause",), "lease", "register")
-    config = live_config(CATALOGUE["read-skew"], 1, 10.0)
-    assert (config.faults, config.workload) == ((), "append")
-    config = live_config(CATALOGUE["vote-in-two-steps"], 1, 10.0)
-    assert (config.at_once, config.rate_hz) == (OVERLAPPING, QUIET_HZ)
+    options = options_of_live_run(CATALOGUE["lease-after-sleep"], 1, 10.0)
+    assert (options.faults, options.reads, options.workload) == (("pause",), "lease", "register")
+    options = options_of_live_run(CATALOGUE["read-skew"], 1, 10.0)
+    assert (options.faults, options.workload) == ((), "append")
+    options = options_of_live_run(CATALOGUE["vote-in-two-steps"], 1, 10.0)
+    assert (options.at_once, options.rate_hz) == (OVERLAPPING, QUIET_HZ)

@@ -67,7 +67,7 @@ def test_a_live_run_may_take_any_time_to_begin(live: RunDirectory, tmp_path: Pat
 
 def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
     first, second, third = islice(worlds(plan_from_live_run(live, live.read_record())), 3)
-    assert len({first.config.seed, second.config.seed, third.config.seed}) == 3
+    assert len({first.options.seed, second.options.seed, third.options.seed}) == 3
     assert first.script == second.script == third.script
     assert first.schedule == second.schedule
 
@@ -81,7 +81,7 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     latest = RunStore(store).find("latest")
     assert latest.path != live.path
     assert latest.schedule.read_bytes() == live.schedule.read_bytes()
-    assert latest.read_record().config == live.read_record().config
+    assert latest.read_record().options == live.read_record().options
     assert latest.read_record().world is None
 
     simulated = hearsay("replay", live.path, "--simulated", "--store", store)
@@ -105,8 +105,8 @@ def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
     assert "is already a simulated run" in done.stderr
 
 
-def test_what_cannot_be_simulated_is_said(live: RunDirectory) -> None:
+def test_run_that_cannot_be_simulated_is_refused_with_the_reason(live: RunDirectory) -> None:
     record = live.read_record()
-    own = replace(record, config=replace(record.config, system="store.py"))
-    with pytest.raises(BadInput, match=r"tested store\.py, but only Hearsay's own cluster"):
+    own = replace(record, options=replace(record.options, system="store.py"))
+    with pytest.raises(BadInput, match=r"tested store\.py, but only the built-in cluster"):
         plan_from_live_run(live, own)

@@ -36,7 +36,7 @@ from hearsay.lab.shrinking.simpler_plans import (
     moments,
     nearer,
     plain_names,
-    rounded,
+    round_times,
     scripts,
     simpler_faults,
     with_calls,
@@ -50,7 +50,7 @@ from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import Meddled, Meddling, Slow
+from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind, Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import MS, SECOND, NodeId
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
@@ -60,16 +60,16 @@ from tests.hearsay.stored import store_run
 @cache
 def planted() -> Simulated:
     """Simulate about 400 operations and 8 faults on nodes that commit without a majority."""
-    config = RunOptions(
+    options = RunOptions(
         seed=6, nodes=5, faults=("partition", "kill"), time_s=19.0, rate_hz=20.0,
-        bug="minority-commit", options={"retries": "exactly-once"},
+        bug="minority-commit", workload_options={"retries": "exactly-once"},
     )  # fmt: skip
     pace = Pace(
         first_ns=2 * SECOND, duration_min_ns=1_300 * MS, duration_max_ns=1_500 * MS,
         recovery_ns=300 * MS, interval_ns=1_900 * MS, tail_ns=SECOND,
     )  # fmt: skip
-    schedule = plan_faults(config, pace=pace)
-    return simulate(Plan(config=config, schedule=schedule, world=WorldOptions(nodes=5)))
+    schedule = plan_faults(options, pace=pace)
+    return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=5)))
 
 
 @cache
@@ -95,7 +95,7 @@ def shrunk() -> Shrinking:
 
 def written_down() -> Plan:
     plan = planted().plan
-    return next(scripts(plan, script_of(planted().events, plan.config.concurrency)))
+    return next(scripts(plan, script_of(planted().events, plan.options.concurrency)))
 
 
 def small(*calls: ScriptedCall, faults: tuple[Timed, ...] = ()) -> Plan:
@@ -118,14 +118,14 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     shrinking = search_from(planted())
     best = shrinking.best
     assert steps_of(best) <= 8
-    assert best.config.nodes == 3
-    assert best.config.options == {}
+    assert best.options.nodes == 3
+    assert best.options.workload_options == {}
     regression = regression_of(best, shrinking.failure)
     assert regression.fails()
     assert not regression.accuses_correct_nodes()
 
 
-def test_what_is_left_fails_and_without_any_one_step_it_does_not() -> None:
+def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
     best, failure = shrunk().best, shrunk().failure
     assert steps_of(padded().plan) == 14
     assert steps_of(best) == 2
@@ -139,7 +139,7 @@ def test_what_is_left_fails_and_without_any_one_step_it_does_not() -> None:
 
 def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     plan = written_down()
-    end = round(plan.config.time_s * 1e9)
+    end = round(plan.options.time_s * 1e9)
     before = [e for e in planted().events if isinstance(e, Invoked) and e.time < end]
     again = [e for e in simulate(plan).events if isinstance(e, Invoked)]
     assert again == before
@@ -222,19 +222,19 @@ def test_times_come_nearer_and_become_round_in_their_order() -> None:
     closer = nearer(plan, 1, 10 * MS)
     assert moments(closer)[:3] == (1234 * MS, 1244 * MS, 2355 * MS)
     assert moments(closer)[-1] == moments(plan)[-1] - 1101 * MS
-    assert moments(rounded(plan, 100 * MS))[:3] == (1200 * MS, 2300 * MS, 3500 * MS)
+    assert moments(round_times(plan, 100 * MS))[:3] == (1200 * MS, 2300 * MS, 3500 * MS)
 
 
 def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     kill = Kill(Named((NodeId("n1"), NodeId("n4"))))
     fewer = with_nodes(small(faults=(fault(1000, 1000, kill),)), 3)
-    assert fewer.world.nodes == fewer.config.nodes == 3
+    assert fewer.world.nodes == fewer.options.nodes == 3
     assert [step.fault for step in faults_of(fewer)] == [Kill(Named((NodeId("n1"),)))]
 
 
 def test_a_condition_becomes_certain_and_a_strange_partition_a_cut() -> None:
-    seldom = Impair(All(), Meddled(Meddling.DROP_REPLY, probability=0.1))
-    assert list(simpler_faults(seldom)) == [Impair(All(), Meddled(Meddling.DROP_REPLY))]
+    seldom = Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY, probability=0.1))
+    assert list(simpler_faults(seldom)) == [Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY))]
     slowed = Isolate(Leader(), how=Slow(names.Nanos(5)))
     assert list(simpler_faults(slowed)) == [Isolate(Leader())]
     assert list(simpler_faults(Isolate(Leader()))) == []

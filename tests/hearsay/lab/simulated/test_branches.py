@@ -11,7 +11,7 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import Simulated, branched, simulate
+from hearsay.lab.simulated.run import Simulated, branch, simulate
 from hearsay.system_under_test.names import SECOND
 from tests.hearsay.lab.simulated.determinism import lines
 
@@ -27,9 +27,9 @@ SMALL: Final = {
 
 def past(simulated: Simulated, until: int = MOMENT) -> list[bytes]:
     """Return what happened before ``until``: the lines of the journal, and then the traces."""
-    told = [e for e in simulated.events if isinstance(e, Opened) or e.time < until]
+    earlier = [e for e in simulated.events if isinstance(e, Opened) or e.time < until]
     traced = [e for events in simulated.traces.values() for e in events if e.at < until]
-    return [*map(encode_event, told), *map(encode_event, traced)]
+    return [*map(encode_event, earlier), *map(encode_event, traced)]
 
 
 def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
@@ -37,8 +37,8 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
         plan = draw_plan(seed, {"time_s": 5.0})
         first, one, other = (
             simulate(plan),
-            simulate(branched(plan, MOMENT, 1)),
-            simulate(branched(plan, MOMENT, 2)),
+            simulate(branch(plan, MOMENT, 1)),
+            simulate(branch(plan, MOMENT, 2)),
         )
         assert past(first) == past(one) == past(other)
         assert len(past(first)) > 50
@@ -46,23 +46,23 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
 
 
 def test_the_same_seed_gives_the_same_future() -> None:
-    plan = branched(draw_plan(0, SMALL), MOMENT, 7)
+    plan = branch(draw_plan(0, SMALL), MOMENT, 7)
     assert list(lines(simulate(plan))) == list(lines(simulate(plan)))
 
 
 def test_a_future_can_branch_again_later_or_earlier() -> None:
     plan = draw_plan(0, SMALL)
-    future = branched(plan, MOMENT, 7)
-    later = branched(future, MOMENT + SECOND, 8)
+    future = branch(plan, MOMENT, 7)
+    later = branch(future, MOMENT + SECOND, 8)
     assert past(simulate(later), MOMENT + SECOND) == past(simulate(future), MOMENT + SECOND)
-    assert branched(later, MOMENT - SECOND, 9) == branched(plan, MOMENT - SECOND, 9)
+    assert branch(later, MOMENT - SECOND, 9) == branch(plan, MOMENT - SECOND, 9)
 
 
 @pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.deep)])
 def test_correct_nodes_have_no_failing_future(futures: int) -> None:
     plan = draw_plan(2, {**SMALL, "time_s": 4.5})
     for seed in range(futures):
-        verdict = simulate(branched(plan, MOMENT, seed)).verdict(Budget())
+        verdict = simulate(branch(plan, MOMENT, seed)).verdict(Budget())
         assert isinstance(verdict, Valid), f"seed {seed}"
 
 
@@ -71,7 +71,7 @@ def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
     kinds: set[type[Verdict]] = set()
     for seed in range(40):
-        kinds.add(type(simulate(branched(plan, MOMENT, seed)).verdict(Budget())))
+        kinds.add(type(simulate(branch(plan, MOMENT, seed)).verdict(Budget())))
         if kinds == {Valid, Invalid}:
             return
     pytest.fail(f"all futures are alike: {kinds}")

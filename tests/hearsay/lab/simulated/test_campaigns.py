@@ -30,13 +30,13 @@ from tests.system_under_test.gossip_raft.watched import QUICK
 SEEDS_PER_BUG: Final = 40
 
 
-ATTACKED: Final = Campaign(faults=("partition", "kill", "crash", "weather"))
+ATTACKED: Final = Campaign(faults=("partition", "kill", "crash", "lossy"))
 PARTITIONED: Final = Campaign(nodes=3, faults=("partition",))
 CRASHING: Final = Campaign(nodes=3, faults=("kill", "crash"))
-REPEATING: Final = Campaign(nodes=3, faults=("weather",))
+REPEATING: Final = Campaign(nodes=3, faults=("lossy",))
 WIPED: Final = Campaign(nodes=3, faults=("disk", "crash"), node=COMPACTING)
 OUTDATED: Final = Campaign(
-    nodes=3, faults=("weather",), node={**COMPACTING, "snapshot_entries_max": 1, "log_keep": 0}
+    nodes=3, faults=("lossy",), node={**COMPACTING, "snapshot_entries_max": 1, "log_keep": 0}
 )
 """Nodes take snapshots all the time, and a bad network delivers old ones late or twice."""
 CHURNING: Final = Campaign(nodes=5, faults=("membership", "partition", "crash"), node=COMPACTING)
@@ -60,7 +60,7 @@ class NeverLapses(Rules):
 NEVER_LAPSES: Final = Mutant(name="never-lapses", summary="", breaks=(), rules=NeverLapses)
 
 
-def told(runs: Sequence[Simulated], kind: type[NodeEvent]) -> list[NodeEvent]:
+def events_of(runs: Sequence[Simulated], kind: type[NodeEvent]) -> list[NodeEvent]:
     """Return all events of one kind from the nodes' traces."""
     return [
         event
@@ -74,13 +74,13 @@ def told(runs: Sequence[Simulated], kind: type[NodeEvent]) -> list[NodeEvent]:
 def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> None:
     runs = ATTACKED.survived(4 * depth)
     faults = {e.kind for run in runs for e in run.events if isinstance(e, FaultBegan)}
-    assert faults >= {"isolate", "one-way", "halves", "kill", "crash-at", "weather"}, faults
+    assert faults >= {"isolate", "one-way", "halves", "kill", "crash-at", "lossy"}, faults
 
 
 def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) -> None:
     runs = WIPED.survived(4 * depth)
-    assert len(told(runs, SnapshotInstalled)) > len(runs)
-    recovered = [e for e in told(runs, Booted) if isinstance(e, Booted) and e.recovering]
+    assert len(events_of(runs, SnapshotInstalled)) > len(runs)
+    recovered = [e for e in events_of(runs, Booted) if isinstance(e, Booted) and e.recovering]
     assert len(recovered) > len(runs) / 2
 
 
@@ -93,7 +93,7 @@ def test_a_cluster_survives_changes_of_its_members_under_crashes_and_partitions(
     assert sum("was removed" in detail for detail in began) >= len(runs) / 2
     assert sum("was added" in evidence for evidence in ended) >= len(runs) / 2
     assert sum("leadership was handed over" in detail for detail in began) >= len(runs) // 5
-    assert len(told(runs, SnapshotInstalled)) > len(runs)
+    assert len(events_of(runs, SnapshotInstalled)) > len(runs)
 
 
 def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: int) -> None:
@@ -116,7 +116,7 @@ def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: 
     ),
     ids=["plain", "star", "line", "tree"],
 )
-def test_every_topology_survives_bad_weather(node: dict[str, int | str | None], depth: int) -> None:
+def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: int) -> None:
     # A star rejects ``children_max``, so unset it unless the topology gives its own.
     replace(ATTACKED, node={"children_max": None, **node}).survived(2 * depth)
 

@@ -45,5 +45,5 @@ def test_the_closer_time_outs_are_to_the_time_a_vote_takes_the_longer_it_may_tak
 
 
 @pytest.mark.parametrize("most_ms", [100, 103, 106])
-def test_who_draws_from_nothing_may_divide_the_votes_for_ever(most_ms: int) -> None:
+def test_timeouts_without_spread_may_divide_the_votes_for_ever(most_ms: int) -> None:
     assert rounds(3, 100, most_ms, slow_ms=3) == float("inf")

@@ -53,23 +53,23 @@ def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path)
 
 def test_a_live_run_has_no_plan_that_decides_it(tmp_path: Path) -> None:
     plan = draw_plan(3, {"time_s": 5.0})
-    record = record_of(plan.config, "hearsay run --seed 3", (), 17)
+    record = record_of(plan.options, "hearsay run --seed 3", (), 17)
     with pytest.raises(BadInput, match="hearsay run --seed 3"):
         read_plan(RunStore(tmp_path).create(record))
 
 
-def test_what_is_given_is_not_drawn_and_changes_nothing_else() -> None:
+def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
     for seed in range(50):
         free, fixed = draw_plan(seed, {}), draw_plan(seed, {"concurrency": 3})
-        assert fixed.config.concurrency == 3
+        assert fixed.options.concurrency == 3
         assert fixed.world == free.world
         assert fixed.schedule == free.schedule
 
 
 def test_seeds_switch_features_off_as_well_as_on() -> None:
     plans = [draw_plan(seed, {}) for seed in range(200)]
-    assert {plan.config.nodes for plan in plans} == {3, 4, 5, 6, 7}
-    assert {len(plan.config.faults) for plan in plans} >= {0, 1, 4, len(KINDS)}
+    assert {plan.options.nodes for plan in plans} == {3, 4, 5, 6, 7}
+    assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4, len(KINDS)}
     assert {"snapshot_entries_max" in plan.world.node for plan in plans} == {True, False}
     assert {plan.world.network.weather.is_fair for plan in plans} == {True, False}
 
@@ -81,19 +81,19 @@ def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
         network, entries = plan.world.network, plan.world.node["entries_max"]
         mean_ns = network.latency_max_ns * (1 + network.jitter / 3)
         assert isinstance(entries, int)
-        assert entries / (2 * mean_ns / 1e9) >= plan.config.rate_hz
-        assert plan.config.operation_timeout_ms >= 8 * mean_ns / 1e6 - 1
+        assert entries / (2 * mean_ns / 1e9) >= plan.options.rate_hz
+        assert plan.options.operation_timeout_ms >= 8 * mean_ns / 1e6 - 1
     assert {plan.world.node["entries_max"] for plan in plans} >= {1, 2, 256}
     assert {plan.world.disk.hiccup for plan in plans} == {0.0, 0.001, 0.01}
-    assert min(plan.config.operation_timeout_ms for plan in plans) == 500
+    assert min(plan.options.operation_timeout_ms for plan in plans) == 500
 
 
 def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_enough_now() -> None:
     # With this seed, replacing a node used to last until the end of the run: a partition blocked
     # the replacement, and was due to be undone only after it.
     plan = draw_plan(400151, {})
-    assert {"replace", "partition"} <= set(plan.config.faults)
-    assert plan.config.at_once != 1
+    assert {"replace", "partition"} <= set(plan.options.faults)
+    assert plan.options.at_once != 1
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
 
 
@@ -103,18 +103,18 @@ def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
     waiting = 0
     for seed in range(200):
         plan = draw_plan(seed, {})
-        config, steps = plan.config, plan.schedule.steps
+        options, steps = plan.options, plan.schedule.steps
         election_s = int(plan.world.node["election_timeout_max_ns"] or 0) / 1e9
         ended_s, peaces_s = 0.0, []
         for step in steps:
             peaces_s.append(step.at_ns / 1e9 - ended_s - election_s)
             ended_s = max(ended_s, (step.at_ns + step.duration_ns) / 1e9)
-        if config.at_once != 1 and any(isinstance(s.fault, MembershipFault) for s in steps):
+        if options.at_once != 1 and any(isinstance(s.fault, MembershipFault) for s in steps):
             waiting += 1
             peaces_s = peaces_s[:1]
         else:
-            peaces_s.append(config.time_s - ended_s - election_s)
-        calls = config.rate_hz * sum(max(0.0, peace_s) for peace_s in peaces_s)
+            peaces_s.append(options.time_s - ended_s - election_s)
+        calls = options.rate_hz * sum(max(0.0, peace_s) for peace_s in peaces_s)
         assert calls >= CALLS_WANTED, f"seed {seed}"
     assert waiting > 10
 

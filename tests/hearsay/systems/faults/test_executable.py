@@ -42,7 +42,7 @@ def elf(sections: tuple[bytes, ...], segments: tuple[int, ...]) -> bytes:
         ((b".text",), (3, 1), None),
     ],
 )
-def test_who_does_not_ask_the_c_library_is_deaf(
+def test_program_that_bypasses_the_c_library_is_deaf(
     tmp_path: Path, sections: tuple[bytes, ...], segments: tuple[int, ...], why: str | None
 ) -> None:
     program = tmp_path / "program"

@@ -42,7 +42,7 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     assert not files.damaged
 
 
-def test_what_the_node_has_written_anew_is_not_mended(log: Path, tmp_path: Path) -> None:
+def test_file_that_the_node_has_written_anew_is_not_mended(log: Path, tmp_path: Path) -> None:
     log.write_bytes(TEXT * 100)
     files = NamedFiles(tmp_path, PATTERNS)
     files.flip_bit(random.Random(1))
@@ -74,7 +74,7 @@ def test_a_running_node_may_remove_a_file_meanwhile(
 ) -> None:
     files = NamedFiles(tmp_path, PATTERNS)
     # ``found`` lists the log, although the file does not exist.
-    monkeypatch.setattr(NamedFiles, "found", lambda _: [log])
+    monkeypatch.setattr(NamedFiles, "find", lambda _: [log])
     files.begin()
     log.write_bytes(TEXT * 10_000)
     assert files.flip_bit(random.Random(1)).effect

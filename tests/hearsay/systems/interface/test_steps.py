@@ -73,6 +73,6 @@ async def test_a_call_is_made_in_steps(
     assert plain.rows == later.rows == {**Table().rows, **changes}
 
 
-def test_what_is_no_series_of_reads_and_writes_is_refused() -> None:
+def test_steps_other_than_reads_and_writes_are_refused() -> None:
     with pytest.raises(NotImplementedError, match="Acquire"):
         in_steps(Acquire("lock", 1), Table().take)

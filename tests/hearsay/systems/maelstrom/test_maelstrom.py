@@ -18,7 +18,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import OwnSystem
+from hearsay.systems.processes import UserSystem
 from tests.hearsay.cli.hearsay import hearsay_here
 
 pytestmark = pytest.mark.live
@@ -39,16 +39,16 @@ def running(command: str) -> System:
 
 def cluster(
     directory: Path, workload: str, command: str, *, nodes: int = 3
-) -> AbstractAsyncContextManager[OwnSystem]:
+) -> AbstractAsyncContextManager[UserSystem]:
     rng = random.Random(1)
-    return OwnSystem(running(command), nodes, directory, rng, workload=workload)
+    return UserSystem(running(command), nodes, directory, rng, workload=workload)
 
 
-async def broadcast_in_a_partition(system: OwnSystem) -> None:
+async def broadcast_in_a_partition(system: UserSystem) -> None:
     """Send 1, cut n0 off, then send 2; check that only n0 misses the 2."""
     client = system.client(PROCESS, 1)
     assert await client.call(Add("k0", 1)) == Ok()
-    assert (await system.settled(PATIENCE_S))[0]
+    assert (await system.settle(PATIENCE_S))[0]
     links = isolate(system.nodes, system.nodes[:1])
     await system.impose(links, CUT)
     assert await client.call(Add("k0", 2)) == Ok()
@@ -65,7 +65,7 @@ async def broadcast_in_a_partition(system: OwnSystem) -> None:
 async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path: Path) -> None:
     async with cluster(tmp_path, "broadcast", program("gossiping.py")) as system:
         await broadcast_in_a_partition(system)
-        assert (await system.settled(PATIENCE_S))[0]
+        assert (await system.settle(PATIENCE_S))[0]
         reader = system.client(PROCESS, 0)
         assert await reader.call(Read("k0")) == Ok(((1, 2),))
         assert await reader.call(Read("k1")) == Ok(((),)), "another set of the workload"
@@ -77,7 +77,7 @@ async def test_a_node_that_sends_each_message_once_never_agrees_again(tmp_path: 
         await broadcast_in_a_partition(system)
         problem = "n0 and n1 hold different values"
         assert await system.unreachable() == problem, "so the last reads are not made yet"
-        assert await system.settled(0) == (False, problem, ())
+        assert await system.settle(0) == (False, problem, ())
 
 
 async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
@@ -91,10 +91,10 @@ async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
 
 
 async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
-    theirs = running(program("storing.py"))
+    second = running(program("storing.py"))
     for run in ("first", "second"):
         directory, rng = tmp_path / run, random.Random(1)
-        async with OwnSystem(theirs, 1, directory, rng, workload="unique-ids") as system:
+        async with UserSystem(second, 1, directory, rng, workload="unique-ids") as system:
             client = system.client(PROCESS, 0)
             assert await client.call(GenerateId("ids")) == Ok((1,))
             await client.close()
@@ -134,7 +134,7 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
         said = "n0 answered 'read' with 'read_ok', which lacks the field 'value'"
         assert await client.call(Read("k0")) == Indeterminate(f"FieldMissing: {said}")
         await client.close()
-        assert system.theirs.wrong is None, "the client is right"
+        assert system.guarded.wrong is None, "the client is right"
 
 
 @pytest.mark.parametrize(

@@ -68,5 +68,5 @@ def test_lww_kv_forgets_for_a_while_but_its_replicas_agree_in_the_end() -> None:
 
 def test_lin_tso_never_repeats_a_number() -> None:
     ask = service("lin-tso")
-    told = [ask(f"n{turn % 3}", "ts")["ts"] for turn in range(10)]
-    assert told == sorted(set(told))
+    timestamps = [ask(f"n{turn % 3}", "ts")["ts"] for turn in range(10)]
+    assert timestamps == sorted(set(timestamps))

@@ -69,7 +69,7 @@ class Undelivered(Enum):
     SILENT = "silent"
 
 
-Told = ClientReply | Undelivered
+News = ClientReply | Undelivered
 
 
 class Scripted:
@@ -91,10 +91,10 @@ class Scripted:
         message = Message(sent.target, sent.source, sent.request, Term(1), (), body)
         self.obey(self.session.receive(message, self.now))
 
-    def tell(self, told: Told) -> None:
+    def tell(self, news: News) -> None:
         """Give the ``ClientSession`` a reply to the request it sent last, or a delivery failure."""
         last = self.sent[-1]
-        match told:
+        match news:
             case Undelivered.NEVER_LEFT:
                 self.obey(self.session.undelivered(last.request, self.now))
             case Undelivered.BROKE:
@@ -102,7 +102,7 @@ class Scripted:
             case Undelivered.SILENT:
                 self.wake()
             case _:
-                self.reply(last, told)
+                self.reply(last, news)
 
     def wake(self) -> None:
         """Let time pass until the session wants to be woken, and wake it."""
@@ -135,7 +135,7 @@ NOT_LEADER = NotLeader(None)
 UNAVAILABLE = Unavailable("shutting down")
 LOST = Lost("stepped down")
 
-ENDINGS: list[tuple[Request, tuple[Told, ...], type[Ending]]] = [
+ENDINGS: list[tuple[Request, tuple[News, ...], type[Ending]]] = [
     # Every transmission was refused, so the write is refused.
     (WRITE, (NOT_LEADER,), CallRefused),
     (WRITE, (UNAVAILABLE,), CallRefused),
@@ -169,7 +169,7 @@ ENDINGS: list[tuple[Request, tuple[Told, ...], type[Ending]]] = [
 
 @pytest.mark.parametrize(("request_", "fates", "ending"), ENDINGS)
 def test_each_row_of_fates_has_its_ending(
-    request_: Request, fates: tuple[Told, ...], ending: type[Ending]
+    request_: Request, fates: tuple[News, ...], ending: type[Ending]
 ) -> None:
     client = Scripted()
     client.begin(request_)
@@ -257,12 +257,12 @@ def test_a_refusal_at_the_deadline_comes_too_late_as_well() -> None:
     assert isinstance(client.ending, CallTimedOut)
 
 
-@pytest.mark.parametrize("told", [Undelivered.NEVER_LEFT, Undelivered.BROKE])
-def test_news_of_the_transport_at_the_deadline_ends_the_operation(told: Undelivered) -> None:
+@pytest.mark.parametrize("news", [Undelivered.NEVER_LEFT, Undelivered.BROKE])
+def test_news_of_the_transport_at_the_deadline_ends_the_operation(news: Undelivered) -> None:
     client = Scripted()
     client.begin(WRITE)
     client.now = Nanos(500)
-    client.tell(told)
+    client.tell(news)
     assert isinstance(client.ending, CallTimedOut)
 
 

@@ -169,7 +169,7 @@ DEFINITE, INDEFINITE = Unavailable, Lost
         (True, ("full",), ("c0", SMALL, None), INDEFINITE, "the write may still commit"),
     ],
 )
-def test_what_was_not_appended_is_refused_and_what_was_is_lost(
+def test_write_is_refused_if_not_appended_and_lost_if_appended(
     leads: bool,
     first: tuple[str] | None,
     second: tuple[str, Command, Nanos | None],

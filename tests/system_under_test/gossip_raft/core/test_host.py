@@ -135,7 +135,7 @@ def test_nothing_leaves_before_the_sync_and_the_answer_comes_after_the_applicati
     ]
 
 
-def test_what_arrives_during_a_sync_shares_the_next_one() -> None:
+def test_input_during_a_sync_shares_the_next_one() -> None:
     host, ports = leading()
     host.receive(put(1))
     for sequence in range(2, 6):
@@ -180,8 +180,8 @@ def test_storage_may_answer_at_once() -> None:
 
 
 def test_a_broken_invariant_stops_the_node_for_good(monkeypatch: pytest.MonkeyPatch) -> None:
-    told: list[InvariantViolation] = []
-    host, ports = started(on_stopped=told.append)
+    violations: list[InvariantViolation] = []
+    host, ports = started(on_stopped=violations.append)
     ports.sync_all()
 
     def break_down(*_: object) -> None:
@@ -189,7 +189,7 @@ def test_a_broken_invariant_stops_the_node_for_good(monkeypatch: pytest.MonkeyPa
 
     monkeypatch.setattr(Node, "step", break_down)
     host.receive(put(1))
-    assert [str(violation) for violation in told] == ["the log has a hole"]
+    assert [str(violation) for violation in violations] == ["the log has a hole"]
     assert ports.events[-1] == trace.Stopped(reason="invariant violated: the log has a hole")
     assert not host.is_running
     ports.done.clear()

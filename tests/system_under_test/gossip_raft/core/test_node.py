@@ -81,7 +81,7 @@ def test_a_vote_overtaken_by_a_newer_term_before_it_is_durable_was_never_given()
     assert [m.body for m in ready.messages if isinstance(m.body, Vote)] == [
         Vote(Term(1), granted=False, pre_vote=False)
     ]
-    assert not any(isinstance(event, VoteTold) for event in ready.told)
+    assert not any(isinstance(event, VoteTold) for event in ready.sent_claims)
 
 
 def test_two_candidates_of_a_term_in_one_batch_get_one_vote() -> None:
@@ -107,11 +107,13 @@ def test_every_envelope_states_what_is_durable_when_it_leaves() -> None:
 
 def test_a_position_is_told_once() -> None:
     node = booted(DurableState(HardState(term=Term(1)), (entry(1, 1),)))
-    told = []
+    sent_claims = []
     for _ in range(2):
         node.step(message("n1", Heartbeat(), term=1), NOW)
-        told += [e for ready in drain(node) for e in ready.told if isinstance(e, PositionTold)]
-    assert told == [PositionTold(term=Term(1), last_term=Term(1), last_index=LogIndex(1))]
+        sent_claims += [
+            e for ready in drain(node) for e in ready.sent_claims if isinstance(e, PositionTold)
+        ]
+    assert sent_claims == [PositionTold(term=Term(1), last_term=Term(1), last_index=LogIndex(1))]
 
 
 def test_clients_teach_no_terms_and_strangers_enter_no_map() -> None:

@@ -313,11 +313,11 @@ def test_a_snapshot_stands_where_the_state_machine_does() -> None:
 
 
 def test_only_a_higher_term_is_adopted_and_it_ends_every_leadership() -> None:
-    told = Message("b", "a", RequestId(1), Term(5), (), Heartbeat())
-    assert RULES.adopts_term(told, Term(5), Term(4))
-    assert not RULES.adopts_term(told, Term(5), Term(5))
-    assert not RULES.adopts_term(told, Term(4), Term(5))
-    assert RULES.steps_down(told, leads=True)
+    message = Message("b", "a", RequestId(1), Term(5), (), Heartbeat())
+    assert RULES.adopts_term(message, Term(5), Term(4))
+    assert not RULES.adopts_term(message, Term(5), Term(5))
+    assert not RULES.adopts_term(message, Term(4), Term(5))
+    assert RULES.steps_down(message, leads=True)
 
 
 def test_an_answer_belongs_to_the_election_that_asked_for_it() -> None:

@@ -52,7 +52,7 @@ def test_every_bug_is_described(name: str) -> None:
     assert mutant.breaks
     assert mutant.revealed_by
     for part in ("Mechanism", "Needs", "Revealed by"):
-        assert mutant.told(part), f"{name} does not say {part}"
+        assert mutant.docstring_part(part), f"{name} does not say {part}"
 
 
 @pytest.mark.parametrize("name", CATALOGUE)

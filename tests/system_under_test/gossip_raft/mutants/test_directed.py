@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.lab.cli.zoo import TRANSCRIPTS
-from hearsay.lab.exploration.directed import JudgedWorld, judged
+from hearsay.lab.exploration.directed import JudgedWorld, judge_schedule
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import replay
 from tests.golden_files import GoldenFiles
@@ -24,7 +24,7 @@ def test_the_schedule_of_a_bug_comes_out_as_written(name: str, golden: GoldenFil
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_the_schedule_reveals_the_bug_and_is_quiet_without_it(name: str) -> None:
-    assert judged(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
+    assert judge_schedule(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
 
 
 def test_no_schedule_is_left_over() -> None:

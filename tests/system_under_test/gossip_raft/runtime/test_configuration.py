@@ -80,7 +80,7 @@ def test_a_topology_that_makes_no_sense_is_the_files_fault() -> None:
         configuration.node_config(NodeId("n0"))
 
 
-def test_who_is_not_among_the_members_joins() -> None:
+def test_node_that_is_not_among_the_members_joins() -> None:
     configuration = parse_configuration(json.dumps(document(members=["n0"])), FILE)
     for node in ("n0", "n1"):
         assert configuration.node_config(NodeId(node)).members == ("n0",)
@@ -154,7 +154,7 @@ def test_a_mistake_is_named_by_file_and_field(wrong: object, message: str) -> No
         parse_configuration(json.dumps(wrong), FILE)
 
 
-def test_what_is_no_json_is_named_by_line_and_column() -> None:
+def test_malformed_json_is_named_by_line_and_column() -> None:
     with pytest.raises(ConfigurationError, match="not JSON: line 2, column 13"):
         parse_configuration('{\n "cluster": }', FILE)
 

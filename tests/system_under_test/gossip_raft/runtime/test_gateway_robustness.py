@@ -108,7 +108,7 @@ async def test_keys_are_forgotten_beyond_a_number(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.parametrize("key", ["", " ", "ä", "x" * 256, "a\tb"])
-async def test_what_is_no_key_is_a_bad_request(key: str) -> None:
+async def test_malformed_key_is_a_bad_request(key: str) -> None:
     cluster = FakeCluster()
     with pytest.raises(BadRequest, match="visible ASCII"):
         await IdempotentRequests(cluster.run, cluster.commands_at).execute(key, A)
@@ -193,7 +193,7 @@ async def test_a_wrong_request_is_refused_and_a_large_one_is_not_even_read(lone:
 
 @pytest.mark.live
 @pytest.mark.asyncio(loop_scope="module")
-async def test_what_other_clients_wrote_does_not_break_the_log(lone: Served) -> None:
+async def test_writes_of_other_clients_do_not_break_the_log(lone: Served) -> None:
     cluster, http = lone
     await cluster.write(Raw("no json"), Raw('{"a":1}'))
     assert (await http.get("/log")).json()[-2:] == ["no json", {"a": 1}]

@@ -274,7 +274,7 @@ async def test_methods_that_are_not_there_are_not_served(node: NodeInProcess, pa
     assert await code_of(node, path, b"") is grpc.StatusCode.UNIMPLEMENTED
 
 
-async def test_what_does_not_even_speak_http2_is_hung_up_on(node: NodeInProcess) -> None:
+async def test_peer_that_does_not_speak_http2_is_hung_up_on(node: NodeInProcess) -> None:
     before = state(node)
     host, port = node.address.split(":")
     for data in (b"GET / HTTP/1.1\r\n\r\n", b"\x00" * 4096, b"\x16\x03\x01" + b"\xff" * 100):

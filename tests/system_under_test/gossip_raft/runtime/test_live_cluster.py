@@ -94,7 +94,7 @@ async def test_clients_account_for_their_connections(tmp_path: Path) -> None:
         assert (Connections.opened, Connections.closed) == (opened + 1, closed + 1)
 
 
-async def test_what_a_dead_cluster_and_a_silent_one_leave_behind(tmp_path: Path) -> None:
+async def test_dead_and_silent_clusters_leave_different_outcomes(tmp_path: Path) -> None:
     impatient = SessionTimeouts(attempt=Nanos(300_000_000), operation=Nanos(1_000_000_000))
     async with live_cluster(tmp_path) as cluster:
         await cluster.write(Put("x", 1))

@@ -126,7 +126,7 @@ def test_a_compaction_keeps_what_was_written_and_dropped_before_it(tmp_path: Pat
     assert [entry.index for entry in state.log] == [4, 5, 6]
 
 
-def test_what_was_compacted_is_gone_and_the_rest_is_there(tmp_path: Path) -> None:
+def test_compacted_entries_are_gone_and_the_rest_is_there(tmp_path: Path) -> None:
     filled(tmp_path)
     assert loaded(tmp_path) == states()[-1]
     assert [path.name for path in tmp_path.glob("snapshot-*")] == [f"snapshot-{20:020}.bin"]

@@ -101,7 +101,9 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     [{}, {"shape": "star"}, {"heartbeats": "plain", "shape": "star"}],
     ids=["gossip", "star", "plain"],
 )
-def test_who_lost_its_disk_votes_again_however_heartbeats_go(settings: Mapping[str, str]) -> None:
+def test_node_that_lost_its_disk_votes_again_however_heartbeats_go(
+    settings: Mapping[str, str],
+) -> None:
     cluster = cluster_of(3, settings=settings)
     leader = done(cluster.leader())
     lost = next(node for node in cluster.nodes if node != leader)
@@ -122,7 +124,7 @@ def test_whoever_pulls_from_the_leader_is_hit_by_that_role() -> None:
     assert break_with(cluster, Kill(ChainEnd())).detail == "chain end"
 
 
-def test_what_waited_for_a_paused_node_comes_in_no_order_and_none_is_lost() -> None:
+def test_messages_for_a_paused_node_come_in_no_order_and_none_is_lost() -> None:
     orders = set()
     for seed in range(5):
         cluster = cluster_of(3, seed)

@@ -7,9 +7,9 @@ import random
 from hearsay.system_under_test.conditions import (
     Crowded,
     HalfOpen,
-    Meddled,
-    Meddling,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     SlowClose,
 )
 from hearsay.system_under_test.control import CLIENTS, Link
@@ -105,7 +105,7 @@ def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not
 def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> None:
     for late_ms in (0, 3_000):
         world = Alone()
-        done(world.cluster.impose([world.there], Meddled(Meddling.DROP_REPLY)))
+        done(world.cluster.impose([world.there], RpcFault(RpcFaultKind.DROP_REPLY)))
         if late_ms:
             done(world.cluster.impose([world.back], SlowClose(Nanos(late_ms * MS))))
         client = world.cluster.client(ClientId("p0"), 0, PATIENCE)
@@ -122,7 +122,7 @@ def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> Non
 
 def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None:
     world = Alone()
-    done(world.cluster.impose([world.there], Meddled(Meddling.FAIL)))
+    done(world.cluster.impose([world.there], RpcFault(RpcFaultKind.FAIL)))
     ended = world.ask()
     world.run(11_000)
     ((_, ending),) = ended

@@ -174,7 +174,7 @@ def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
 @pytest.mark.parametrize(
     "fault", [SlowDisk(All(), Nanos(MS)), ReadOnlyDisk(Leader()), CrashAt(Leader())], ids=str
 )
-def test_what_is_over_before_it_met_anything_had_no_effect(fault: Fault) -> None:
+def test_fault_that_ends_before_it_met_anything_had_no_effect(fault: Fault) -> None:
     cluster = Writing()
     assert done(undo(cluster.broken_with(fault), cluster)).effect is False
 
@@ -192,7 +192,7 @@ def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
 
 
 @pytest.mark.parametrize("fault", [RemoveNode(Follower()), ReplaceNode(Follower())], ids=str)
-def test_who_is_removed_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
+def test_removed_node_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
     cluster = Writing(5)
     injected = cluster.broken_with(fault)
     (node,) = injected.nodes

@@ -76,7 +76,7 @@ def test_a_write_says_where_it_is_to_be_acknowledged_and_is_done_when_it_is() ->
     assert caller.ended == [CallAnswered(DONE)]
 
 
-def test_what_is_told_of_another_write_is_not_taken_for_this_one() -> None:
+def test_answer_to_another_write_is_not_taken_for_this_one() -> None:
     caller = Caller()
     caller.hear(AckEntries(Session(NAME, 2), DONE))
     caller.hear(AckEntries(Session(ClientId("p0, forwarded"), 1), DONE))

@@ -17,13 +17,13 @@ from hearsay.system_under_test.conditions import (
     Distribution,
     Flapping,
     HalfOpen,
-    Meddled,
-    Meddling,
+    Lossy,
     Refusing,
+    RpcFault,
+    RpcFaultKind,
     Slow,
     SlowClose,
     Throttled,
-    Weather,
 )
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -219,7 +219,7 @@ def test_a_flapping_link_is_cut_by_turns(world: World) -> None:
 
 
 def test_a_dropped_request_is_of_the_methods_named(world: World) -> None:
-    dropped = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
+    dropped = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
     world.network.impose([AB], dropped)
     assert not world.passes()
     assert world.run_one("a", "b", PULL) == 1
@@ -232,7 +232,7 @@ def test_a_dropped_request_is_of_the_methods_named(world: World) -> None:
 def test_a_request_arrives_whose_reply_is_dropped(world: World, client: bool) -> None:
     link = Link(CLIENTS, "b") if client else AB
     source, body = ("p1", READ) if client else ("a", PULL)
-    silent = Meddled(Meddling.DROP_REPLY)
+    silent = RpcFault(RpcFaultKind.DROP_REPLY)
     world.network.impose([link], silent)
     number = world.send(source, "b", body)
     assert world.run() == [number]
@@ -248,7 +248,7 @@ def test_a_request_arrives_whose_reply_is_dropped(world: World, client: bool) ->
 
 
 def test_requests_are_repeated_but_never_those_of_clients(world: World) -> None:
-    twice = Meddled(Meddling.DUPLICATE)
+    twice = RpcFault(RpcFaultKind.DUPLICATE)
     world.network.impose([AB, Link(CLIENTS, "b")], twice)
     assert world.run_one("a", "b", HEARTBEAT) == 2
     assert world.run_one("p1", "b", READ) == 1
@@ -257,7 +257,7 @@ def test_requests_are_repeated_but_never_those_of_clients(world: World) -> None:
 
 
 def test_a_held_back_request_comes_later(world: World) -> None:
-    late = Meddled(Meddling.DELAY, latency_ns=Nanos(1_000 * MS))
+    late = RpcFault(RpcFaultKind.DELAY, latency_ns=Nanos(1_000 * MS))
     world.network.impose([AB], late)
     for _ in range(20):
         world.send("a", "b", HEARTBEAT)
@@ -266,7 +266,7 @@ def test_a_held_back_request_comes_later(world: World) -> None:
 
 
 def test_a_request_is_overtaken_by_the_next_or_waits_no_more(world: World) -> None:
-    world.network.impose([AB], Meddled(Meddling.REORDER, methods=("HeartbeatRPC",)))
+    world.network.impose([AB], RpcFault(RpcFaultKind.REORDER, methods=("HeartbeatRPC",)))
     first = world.send("a", "b", HEARTBEAT)
     assert world.run(100) == []
     second = world.send("a", "b", PULL)
@@ -276,8 +276,8 @@ def test_a_request_is_overtaken_by_the_next_or_waits_no_more(world: World) -> No
     assert world.run(900) == [alone]
 
 
-def test_who_waits_to_be_overtaken_goes_when_that_is_lifted(world: World) -> None:
-    reordered = Meddled(Meddling.REORDER)
+def test_message_waiting_to_be_overtaken_goes_when_that_is_lifted(world: World) -> None:
+    reordered = RpcFault(RpcFaultKind.REORDER)
     world.network.impose([AB], reordered)
     waiting = world.send("a", "b", HEARTBEAT)
     assert world.run(100) == []
@@ -285,10 +285,12 @@ def test_who_waits_to_be_overtaken_goes_when_that_is_lifted(world: World) -> Non
     assert world.run() == [waiting]
 
 
-def test_who_waits_to_be_overtaken_waits_on_when_something_else_is_lifted(world: World) -> None:
+def test_message_waiting_to_be_overtaken_waits_on_when_something_else_is_lifted(
+    world: World,
+) -> None:
     link = Link(CLIENTS, "b")
     slow = Slow(Nanos(100 * MS))
-    world.network.impose([link], Meddled(Meddling.REORDER))
+    world.network.impose([link], RpcFault(RpcFaultKind.REORDER))
     world.network.impose([link], slow)
     waiting = world.send("p1", "b", READ)
     world.network.lift([link], slow)
@@ -296,10 +298,12 @@ def test_who_waits_to_be_overtaken_waits_on_when_something_else_is_lifted(world:
     assert world.run() == [waiting]
 
 
-def test_who_waits_to_be_overtaken_goes_when_only_other_meddling_is_left(world: World) -> None:
-    reordered = Meddled(Meddling.REORDER)
+def test_message_waiting_to_be_overtaken_goes_when_only_other_rpc_faults_are_left(
+    world: World,
+) -> None:
+    reordered = RpcFault(RpcFaultKind.REORDER)
     world.network.impose([AB], reordered)
-    world.network.impose([AB], Meddled(Meddling.DROP_REPLY))
+    world.network.impose([AB], RpcFault(RpcFaultKind.DROP_REPLY))
     waiting = world.send("a", "b", HEARTBEAT)
     world.network.lift([AB], reordered)
     assert world.run(100) == [waiting]
@@ -308,7 +312,7 @@ def test_who_waits_to_be_overtaken_goes_when_only_other_meddling_is_left(world: 
 
 def test_a_call_fails_and_nobody_can_be_sure_what_that_means(world: World) -> None:
     link = Link(CLIENTS, "b")
-    world.network.impose([link], Meddled(Meddling.FAIL))
+    world.network.impose([link], RpcFault(RpcFaultKind.FAIL))
     asked = world.send("p1", "b", GetStatus())
     assert world.run() == []
     assert [(message.request, sure) for message, sure in world.bounced] == [(asked, False)]
@@ -332,8 +336,8 @@ EVERY: tuple[Condition, ...] = (
     SlowClose(Nanos(SECOND)),
     Crowded(1),
     Flapping(Nanos(SECOND)),
-    Weather(loss=1.0),
-    *(Meddled(how) for how in Meddling),
+    Lossy(loss=1.0),
+    *(RpcFault(how) for how in RpcFaultKind),
 )
 
 
@@ -353,7 +357,7 @@ def test_healing_all_lifts_every_condition(world: World, condition: Condition) -
 
 @given(
     st.lists(
-        st.sampled_from((Meddled(Meddling.REORDER), Slow(Nanos(SECOND)), Refusing(), CUT))
+        st.sampled_from((RpcFault(RpcFaultKind.REORDER), Slow(Nanos(SECOND)), Refusing(), CUT))
         | st.integers(1, 2_000)
         | st.just("p1"),
         min_size=10,

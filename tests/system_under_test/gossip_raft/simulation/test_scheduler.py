@@ -5,7 +5,7 @@ from __future__ import annotations
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler, Timer
 
 
-def test_what_is_due_at_one_instant_happens_in_the_order_in_which_it_was_planned() -> None:
+def test_events_due_at_one_instant_happen_in_the_order_in_which_they_were_planned() -> None:
     scheduler, seen = Scheduler(), list[str]()
     for name in "abc":
         scheduler.at(5, seen.append, name)
@@ -14,7 +14,7 @@ def test_what_is_due_at_one_instant_happens_in_the_order_in_which_it_was_planned
     assert (seen, scheduler.now, scheduler.events) == (["first", "a", "b", "c"], 10, 4)
 
 
-def test_what_is_not_yet_due_waits_and_time_stops_where_it_was_told() -> None:
+def test_event_not_yet_due_waits_and_time_stops_at_the_limit() -> None:
     scheduler, seen = Scheduler(), list[int]()
     scheduler.at(11, seen.append, 1)
     scheduler.run_for(10)

@@ -60,7 +60,7 @@ class Machine:
         return self.disk.load()
 
 
-def test_what_was_synced_survives_a_power_loss_and_what_was_not_does_not() -> None:
+def test_only_synced_data_survives_a_power_loss() -> None:
     machine = Machine()
     machine.write(appending(1, 3))
     machine.begin(appending(4, 5))
@@ -70,7 +70,7 @@ def test_what_was_synced_survives_a_power_loss_and_what_was_not_does_not() -> No
     assert machine.restarted() == DurableState(HARD, appending(1, 3).entries)
 
 
-def test_what_a_killed_process_was_writing_is_there_whole_or_not_at_all() -> None:
+def test_write_of_a_killed_process_is_there_whole_or_not_at_all() -> None:
     lengths = set()
     for seed in range(30):
         machine = Machine(seed)
@@ -151,7 +151,7 @@ def test_a_failed_write_is_told_and_never_reported_durable(condition: DiskCondit
     assert machine.synced == 0
 
 
-def test_what_a_failed_sync_left_is_all_or_a_torn_tail() -> None:
+def test_failed_sync_leaves_all_or_a_torn_tail() -> None:
     found = set()
     for seed in range(20):
         machine = Machine(seed)

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.lab.exploration.exhaustive.census import CensusNode
-from hearsay.lab.exploration.exhaustive.invariants import agreed, broken_invariant
+from hearsay.lab.exploration.exhaustive.invariants import agreed_log, broken_invariant
 from hearsay.lab.exploration.exhaustive.rest import Log, Slot
 
 
@@ -36,5 +36,5 @@ def test_each_rule_is_checked(members: tuple[CensusNode, ...], committed: Log, r
 
 
 def test_committed_logs_agree_if_one_holds_the_other() -> None:
-    assert agreed(log(1), log(1, 2)) == log(1, 2) == agreed(log(1, 2), log(1))
-    assert agreed(log(1, 1), log(1, 2)) is None
+    assert agreed_log(log(1), log(1, 2)) == log(1, 2) == agreed_log(log(1, 2), log(1))
+    assert agreed_log(log(1, 1), log(1, 2)) is None

@@ -12,7 +12,7 @@ import random
 import pytest
 
 from hearsay.lab.exploration.exhaustive.census import CensusNode, with_rests
-from hearsay.lab.exploration.exhaustive.invariants import agreed
+from hearsay.lab.exploration.exhaustive.invariants import agreed_log
 from hearsay.lab.exploration.exhaustive.participant import NodeTemplate, Participant
 from hearsay.lab.exploration.exhaustive.rest import Log, Rest, number_of
 from hearsay.lab.exploration.exhaustive.search import Scope, Search
@@ -80,7 +80,7 @@ class Life:
         if votes:
             self._asked[node.node] = votes
         log = node.rest().log[: node.commit]
-        longest = agreed(self.committed, log)
+        longest = agreed_log(self.committed, log)
         assert longest is not None
         self.committed = longest
 

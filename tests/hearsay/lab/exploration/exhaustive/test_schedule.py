@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.errors import BadInput
-from hearsay.lab.exploration.exhaustive.schedule import Stage, parsed, written
+from hearsay.lab.exploration.exhaustive.schedule import Stage, format_schedule, parse_schedule
 
 FOUND = {
     "counts-any-term": (3, "timeout n0 n1 3; timeout n1 n2 6; timeout n0 n2 8; call n1 n2 5 -2"),
@@ -40,7 +40,7 @@ FOUND = {
 def test_a_schedule_shows_its_bug_and_accuses_no_correct_nodes(bug: str) -> None:
     nodes, text = FOUND[bug]
     wrong, right = Stage(nodes, bug), Stage(nodes, None)
-    for step in parsed(text, nodes):
+    for step in parse_schedule(text, nodes):
         wrong.play(step)
         right.play(step)
     assert wrong.judge()
@@ -49,7 +49,7 @@ def test_a_schedule_shows_its_bug_and_accuses_no_correct_nodes(bug: str) -> None
 
 def test_a_schedule_is_read_as_it_was_written() -> None:
     for nodes, text in FOUND.values():
-        assert written(parsed(text, nodes)) == text
+        assert format_schedule(parse_schedule(text, nodes)) == text
 
 
 @pytest.mark.parametrize(
@@ -64,5 +64,5 @@ def test_a_schedule_is_read_as_it_was_written() -> None:
 )
 def test_a_malformed_step_is_told(text: str, problem: str) -> None:
     with pytest.raises(BadInput) as raised:
-        parsed(text, 3)
+        parse_schedule(text, 3)
     assert problem in str(raised.value)

@@ -85,11 +85,11 @@ maps = st.dictionaries(st.sampled_from(REST), st.tuples(st.integers(1, 2), st.in
 @settings(deadline=None)
 @given(maps, maps)
 def test_one_exchange_gives_both_the_newest_of_everything(
-    ours: list[GossipRecord], theirs: list[GossipRecord]
+    local: list[GossipRecord], remote: list[GossipRecord]
 ) -> None:
-    one, other = Side(A, ours), Side(B, theirs)
+    one, other = Side(A, local), Side(B, remote)
     newest: dict[NodeId, tuple[int, int]] = {}
-    for known in (*ours, *theirs):
+    for known in (*local, *remote):
         version = (known.incarnation, known.counter)
         newest[known.node] = max(version, newest.get(known.node, (0, 0)))
     exchange(one, other)
@@ -101,10 +101,10 @@ def test_one_exchange_gives_both_the_newest_of_everything(
 
 @settings(deadline=None)
 @given(maps, maps)
-def test_what_both_have_is_not_sent_again(
-    ours: list[GossipRecord], theirs: list[GossipRecord]
+def test_record_that_both_have_is_not_sent_again(
+    local: list[GossipRecord], remote: list[GossipRecord]
 ) -> None:
-    one, other = Side(A, ours), Side(B, theirs)
+    one, other = Side(A, local), Side(B, remote)
     exchange(one, other)
     for message in exchange(one, other, request=2):
         assert [r.node for r in message.gossip] == [message.source]
@@ -113,9 +113,9 @@ def test_what_both_have_is_not_sent_again(
 @settings(deadline=None)
 @given(maps, maps, st.lists(st.tuples(st.sampled_from([A, B]), st.sampled_from(REST))))
 def test_whatever_is_lost_one_exchange_that_arrives_repairs_it(
-    ours: list[GossipRecord], theirs: list[GossipRecord], lost: list[tuple[NodeId, NodeId]]
+    local: list[GossipRecord], remote: list[GossipRecord], lost: list[tuple[NodeId, NodeId]]
 ) -> None:
-    sides = {A: Side(A, ours), B: Side(B, theirs)}
+    sides = {A: Side(A, local), B: Side(B, remote)}
     for number, (sender, changed) in enumerate(lost):
         side, target = sides[sender], B if sender == A else A
         side.learn(record(changed, 3, number))
@@ -152,7 +152,7 @@ def test_a_node_that_starts_anew_is_told_everything_again() -> None:
     assert news in one.say(B, UpdatePosition()).gossip
 
 
-def test_what_a_former_life_says_of_its_map_does_not_count() -> None:
+def test_digest_from_a_former_life_does_not_count() -> None:
     news = record(REST[0], 1, 1)
     one, other = Side(A, [news]), Side(B)
     exchange(one, other)

@@ -57,7 +57,7 @@ def test_those_who_are_suspected_themselves_are_asked_for_nothing() -> None:
     assert due == {N1: (N4,), N2: (N4,), N3: (N4,)}
 
 
-def test_it_counts_as_unreachable_when_the_probes_had_their_time_and_not_before() -> None:
+def test_node_counts_as_unreachable_when_the_probes_had_their_time_and_not_before() -> None:
     watch = Watch()
     watch.at(PATIENCE + 1, N2, N3, N4)
     watch.at(PATIENCE + TIMEOUT, N2, N3, N4)
@@ -85,7 +85,7 @@ def test_without_indirect_probes_suspicion_is_enough() -> None:
     assert watch.suspicion.unreachable == (N1,)
 
 
-def test_who_asked_for_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up() -> None:
+def test_requester_of_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up() -> None:
     watch = Watch()
     assert watch.suspicion.asked_to_probe(N1, N2)
     assert watch.suspicion.asked_to_probe(N1, N3)

@@ -79,7 +79,7 @@ class Scripted:
 
 @pytest.mark.parametrize("pre_vote", [True, False])
 @pytest.mark.parametrize(("at", "granted"), [(PROMISE - 1, False), (PROMISE, True)])
-def test_who_hears_the_leader_elects_no_other_for_a_time(
+def test_node_that_hears_the_leader_elects_no_other_for_a_time(
     pre_vote: bool, at: int, granted: bool
 ) -> None:
     node = Scripted()

@@ -95,7 +95,7 @@ def test_raw_entries_keep_their_texts_and_positions() -> None:
         b'{"answers":{},"raw":[],"values":{}}',
     ],
 )
-def test_what_no_state_machine_wrote_is_refused_and_changes_nothing(data: bytes) -> None:
+def test_image_that_no_state_machine_wrote_is_refused_and_changes_nothing(data: bytes) -> None:
     machine = StateMachine(Rules())
     machine.apply(entry(1, "x", 1, [Put("a", 1)]))
     with pytest.raises(MalformedImage):

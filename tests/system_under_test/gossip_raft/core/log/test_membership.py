@@ -100,7 +100,7 @@ def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer
         assert said_to is heeded, (seen, said, recent)
 
 
-def test_who_did_not_win_pulls_from_a_longer_log_before_it_campaigns_again() -> None:
+def test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again() -> None:
     own, longer = Position(Term(1), LogIndex(5)), Position(Term(2), LogIndex(1))
     assert RULES.campaigns_again(own, ())
     assert RULES.campaigns_again(own, (own, ORIGIN))
@@ -134,7 +134,7 @@ def status(role: str, term: int, membership: Membership, *, committed: bool = Tr
     )
 
 
-def test_who_is_no_member_is_open_until_a_leader_has_committed_all_it_has() -> None:
+def test_non_member_is_open_until_a_leader_has_committed_all_it_has() -> None:
     nodes, fewer = (A, B, C), without(THREE, C)
     knows, removed = status("follower", 2, THREE), status("follower", 2, fewer)
     assert outsiders(nodes, []) is None

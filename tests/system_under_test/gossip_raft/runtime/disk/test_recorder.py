@@ -92,12 +92,12 @@ def test_a_file_of_one_unfinished_line_begins_anew(tmp_path: Path) -> None:
 
 
 def test_a_full_disk_is_told_and_stops_what_was_to_follow() -> None:
-    told: list[StorageError] = []
-    recorder = TraceRecorder(Path("/dev/full"), MonotonicClock(), told.append)
+    errors: list[StorageError] = []
+    recorder = TraceRecorder(Path("/dev/full"), MonotonicClock(), errors.append)
     with pytest.raises(StorageError, match="/dev/full: No space left") as caught:
         recorder.record(EVENTS)
     recorder.close()
-    assert told == [caught.value]
+    assert errors == [caught.value]
 
 
 async def test_the_clock_wakes_once_and_never_too_early() -> None:

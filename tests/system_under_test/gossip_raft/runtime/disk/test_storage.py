@@ -54,7 +54,7 @@ class Opened:
         self.directory.close()
 
 
-async def test_what_was_reported_durable_is_there_after_a_restart(tmp_path: Path) -> None:
+async def test_data_reported_durable_is_there_after_a_restart(tmp_path: Path) -> None:
     first = Opened(tmp_path / "n0")
     assert first.storage.load() == DurableState()
     for index in (1, 2, 3):
@@ -106,7 +106,7 @@ async def test_damage_in_the_middle_is_refused_and_left_as_it_is(tmp_path: Path)
     assert (tmp_path / "wal.log").read_bytes() == damaged
 
 
-async def test_what_a_killed_process_left_in_the_page_cache_is_synced_before_it_counts(
+async def test_page_cache_of_a_killed_process_is_synced_before_it_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first = Opened(tmp_path)

@@ -38,7 +38,7 @@ def run(script: str, *arguments: object) -> int:
 
 
 @pytest.mark.parametrize(("how", "left"), [("whole", 100), ("torn", 125)])
-def test_what_was_not_synced_is_gone_when_the_power_is(tmp_path: Path, how: str, left: int) -> None:
+def test_unsynced_data_is_gone_after_a_power_loss(tmp_path: Path, how: str, left: int) -> None:
     assert run(LOSING_POWER, tmp_path / "log", how) == -9
     assert (tmp_path / "log").read_bytes() == b"s" * 100 + b"u" * (left - 100)
 

@@ -54,7 +54,7 @@ def test_objects_are_kept_as_they_came() -> None:
     ],
     ids=["empty", "cut", "not UTF-8", "deep", "an object", "a number"],
 )
-def test_what_is_no_list_of_objects_is_a_bad_request(body: bytes, problem: str) -> None:
+def test_body_that_is_no_list_of_objects_is_a_bad_request(body: bytes, problem: str) -> None:
     with pytest.raises(BadRequest, match=problem):
         parse_objects(body)
 

@@ -56,7 +56,7 @@ def test_keys_are_their_owners_only(tmp_path: Path) -> None:
     assert stat.S_IMODE((tmp_path / "tls").stat().st_mode) == 0o700
 
 
-def test_what_is_there_is_kept_and_what_is_missing_made(tmp_path: Path) -> None:
+def test_existing_certificates_are_kept_and_missing_ones_made(tmp_path: Path) -> None:
     make_certificates(tmp_path, ["n0"], NOW)
     before = {file.name: file.read_bytes() for file in tmp_path.iterdir()}
     for name in ("n1.new", "n1.key"):

@@ -113,8 +113,8 @@ async def test_an_answer_ends_the_call() -> None:
 async def test_a_witness_hears_how_every_transmission_ended() -> None:
     heard: list[tuple[Message, int, int, Message | str]] = []
 
-    def witness(*told: Any) -> None:
-        heard.append(told)
+    def witness(*arguments: Any) -> None:
+        heard.append(arguments)
 
     def client_at(address: str, timeouts: SessionTimeouts) -> GrpcClient:
         return GrpcClient(ClientId("c"), {N0: address}, N0, "test", timeouts, witness=witness)
@@ -182,7 +182,7 @@ async def test_a_call_that_broke_off_is_of_unknown_fate() -> None:
         await client.close()
 
 
-async def test_what_waits_on_a_connection_that_breaks_is_of_unknown_fate() -> None:
+async def test_call_on_a_connection_that_breaks_is_of_unknown_fate() -> None:
     async with FakeNode(None, silent=True).serving() as node:
         second = Nanos(1_000_000_000)
         client = client_of(node.address, SessionTimeouts(attempt=second, operation=second))
@@ -203,7 +203,7 @@ async def test_an_answer_that_makes_no_sense_is_of_unknown_fate() -> None:
         await other.close()
 
 
-async def test_what_cannot_be_encoded_is_the_callers_fault() -> None:
+async def test_unencodable_request_is_the_callers_fault() -> None:
     async with FakeNode(RESULTS).serving() as node:
         client = client_of(node.address)
         with pytest.raises(CodecError, match="PutEntries to n0"):

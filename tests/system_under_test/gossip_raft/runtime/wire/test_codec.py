@@ -143,13 +143,15 @@ def test_another_clusters_message_is_refused() -> None:
     ],
     ids=lambda value: value if isinstance(value, str) else type(value).__name__,
 )
-def test_what_no_correct_sender_sends_is_refused(message: WireMessage, problem: str) -> None:
+def test_message_that_no_correct_sender_sends_is_refused(
+    message: WireMessage, problem: str
+) -> None:
     with pytest.raises(CodecError, match=problem):
         CODEC.decode(message)
 
 
 @pytest.mark.parametrize("value", [2**63, -(2**63) - 1, "\ud800"])
-def test_what_protobuf_cannot_hold_is_refused_before_it_is_sent(value: int | str) -> None:
+def test_value_that_protobuf_cannot_hold_is_refused_before_it_is_sent(value: int | str) -> None:
     body = PutEntries(Session(ClientId("c"), 1), (Put("x", value),))
     with pytest.raises(CodecError, match="PutEntries to n1"):
         CODEC.encode(structs.replace(HEARTBEAT, body=body))

@@ -80,7 +80,7 @@ async def stream() -> AsyncIterator[Stream]:
     yield Stream()
 
 
-async def test_what_one_turn_asks_shares_a_message(stream: Stream) -> None:
+async def test_requests_of_one_turn_share_a_message(stream: Stream) -> None:
     asker = Asker(stream)
     for request in (b"a", b"b", b"c"):
         asker.ask("ReadRPC", request, LONG_S)
@@ -91,7 +91,7 @@ async def test_what_one_turn_asks_shares_a_message(stream: Stream) -> None:
     assert all(0.9 * LONG_S < question.timeout_ns / 1e9 <= LONG_S for question in asked)
 
 
-async def test_what_gathers_while_a_message_is_sent_shares_the_next(stream: Stream) -> None:
+async def test_requests_that_gather_while_a_message_is_sent_share_the_next(stream: Stream) -> None:
     asker = Asker(stream)
     stream.gate.clear()
     asker.ask("ReadRPC", b"a", LONG_S)
@@ -168,7 +168,7 @@ async def test_a_question_whose_asker_waits_no_more_is_not_sent(stream: Stream) 
     ],
     ids=["ended", "broken", "nonsense"],
 )
-async def test_what_waits_on_a_stream_ends_with_it(
+async def test_calls_that_wait_on_a_stream_end_with_it(
     stream: Stream, end: Any, code: grpc.StatusCode
 ) -> None:
     asker = Asker(stream)
@@ -242,7 +242,7 @@ async def test_questions_are_answered_in_the_order_of_their_answers(stream: Stre
     assert stream.written.empty()
 
 
-async def test_what_one_turn_answers_shares_a_message(stream: Stream) -> None:
+async def test_answers_of_one_turn_share_a_message(stream: Stream) -> None:
     service = Service(stream)
     stream.ask(*(question(number, "now") for number in range(5)))
     assert [answer.number for answer in await stream.answers()] == list(range(5))

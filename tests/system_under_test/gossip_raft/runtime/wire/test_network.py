@@ -223,7 +223,7 @@ async def test_acknowledgements_go_to_the_address_given(ends: tuple[End, End]) -
     ("cluster", "target", "problem"),
     [("other", "n1", "cluster 'other'"), ("test", "n2", "the message is for n2, but this is n1")],
 )
-async def test_what_is_not_meant_for_a_node_does_not_reach_it(
+async def test_message_not_meant_for_a_node_does_not_reach_it(
     cluster: str, target: str, problem: str
 ) -> None:
     n1 = End("n1", {})

@@ -31,7 +31,7 @@ LED = """
 """
 
 
-def test_what_is_not_known_is_refused() -> None:
+def test_unknown_names_are_refused() -> None:
     for command in ("jump n0", "claim peace", "put n0 alice#1 shout x", "rules n0 no-such-bug"):
         with pytest.raises(TranscriptError):
             said(played(LED), command)

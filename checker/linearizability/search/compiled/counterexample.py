@@ -13,7 +13,7 @@ from hearsay.histories.columns import Int64s
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Refuted(NotLinearizable):
+class CompiledCounterexample(NotLinearizable):
     """A search's proof of a violation: no configuration was left when the op in ``row`` returned.
 
     Attributes:

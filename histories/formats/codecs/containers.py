@@ -1,4 +1,4 @@
-"""The forms of sets, lists and queues."""
+"""The codecs of sets, lists and queues."""
 
 from __future__ import annotations
 
@@ -20,25 +20,25 @@ from hearsay.histories.call import (
     Read,
     Remove,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     Objects,
     answered_with,
     elements,
     in_edn,
     in_order,
+    outcome_without_answer,
     scalar,
-    unanswered,
     unused_answer,
     unused_argument,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.values import identity
 
 
 @dataclass(frozen=True, slots=True)
 class Sets(Objects):
-    """The form of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set.
+    """The codec of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set.
 
     A read of nil saw the empty set, as in Jepsen.
     """
@@ -59,30 +59,32 @@ class Sets(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        match call, told:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        match call, output:
             case Read(), list() | dict() | None:
-                return answered_with(call, elements(told or []))
+                return answered_with(call, elements(output or []))
             case Read(), _:
                 # Other tools also call an add "write", so this may be a register's history.
                 raise Unreadable(
-                    f"a read of a set must return a collection, not {in_edn(told)}", entry
+                    f"a read of a set must return a collection, not {in_edn(output)}", entry
                 )
             case Remove() | Contains(), bool() as was_there:
                 return answered_with(call, was_there)
             case Remove(), _:
-                return *answered_with(call, UNTOLD), *unused_answer(given, told, entry)
+                return *answered_with(call, UNTOLD), *unused_answer(given, output, entry)
             case Contains(), _:
                 raise Unreadable("a :contains must return true or false", entry)
             case Add(element=element), False if entry.returned:
                 return answered_with(Contains(call.key, element), True)  # It was there already.
             case _:
-                return super(Sets, self).answer(call, given, told, entry)
+                return super(Sets, self).answer(call, given, output, entry)
 
 
 @dataclass(frozen=True, slots=True)
 class Lists(Objects):
-    """The form of lists: ``:append 3``, and ``:read`` of the whole list."""
+    """The codec of lists: ``:append 3``, and ``:read`` of the whole list."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "append"}))
     only_key: ClassVar = "list"
@@ -96,15 +98,17 @@ class Lists(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
         if not isinstance(call, Read):
-            return super(Lists, self).answer(call, given, told, entry)
-        return answered_with(call, in_order(told, entry))
+            return super(Lists, self).answer(call, given, output, entry)
+        return answered_with(call, in_order(output, entry))
 
 
 @dataclass(frozen=True, slots=True)
 class Queues(Objects):
-    """The form of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
+    """The codec of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
 
     A drain returns all elements that it took.  It stands for one dequeue per element, each of which
     happened at some time during the drain.  A drain of unknown outcome may have taken every element
@@ -121,9 +125,9 @@ class Queues(Objects):
     only_key: ClassVar = "queue"
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        form = super(Queues, self).suited_to(entries, nil_is_absent=nil_is_absent)
+        codec = super(Queues, self).suited_to(entries, nil_is_absent=nil_is_absent)
         if all(entry.f != "drain" for entry in entries):
-            return form
+            return codec
         calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
         latest: dict[int, HistoryEntry] = {}
         for entry in entries:
@@ -134,7 +138,7 @@ class Queues(Objects):
         held: dict[str, Counter[Hashable]] = {}
         first_open: dict[str, int] = {}
         for number, (asked, answered) in calls.items():
-            for reading in form.read(asked, answered):
+            for reading in codec.read(asked, answered):
                 match reading:
                     case Exchange(Enqueue(key=key, element=element), Ok() | Indeterminate()):
                         held.setdefault(key, Counter())[identity(element)] += 1
@@ -145,7 +149,7 @@ class Queues(Objects):
                     case _:
                         pass
         unseen = {at: (+held.get(key, Counter())).total() for key, at in first_open.items()}
-        return replace(form, unseen=unseen)
+        return replace(codec, unseen=unseen)
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         if asked.f != "drain":
@@ -157,7 +161,7 @@ class Queues(Objects):
         if answered is not None and is_ok and not isinstance(taken, list | None):
             raise Unreadable("a drain must return a list of all elements that it took", answered)
         if not is_ok:
-            yield from [Exchange(Dequeue(key), unanswered(answered))] * (
+            yield from [Exchange(Dequeue(key), outcome_without_answer(answered))] * (
                 self.unseen.get(asked.number) or 1
             )
         elif not taken:
@@ -177,7 +181,9 @@ class Queues(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        if isinstance(call, Dequeue) and told is not None:
-            return answered_with(call, scalar(told))
-        return super(Queues, self).answer(call, given, told, entry)
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        if isinstance(call, Dequeue) and output is not None:
+            return answered_with(call, scalar(output))
+        return super(Queues, self).answer(call, given, output, entry)

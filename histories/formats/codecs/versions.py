@@ -7,28 +7,28 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Ok, Put, Read
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     KeyNames,
     Objects,
     in_words,
     integer,
     is_integer,
+    outcome_without_answer,
     repeats,
     scalar,
-    unanswered,
     unused_answer,
     unused_argument,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 
 
 @dataclass(frozen=True, slots=True)
 class Versions(Objects):
-    """The form of versioned registers: ``:put [value version]`` and ``:get``.
+    """The codec of versioned registers: ``:put [value version]`` and ``:get``.
 
     A get returns ``[value version]``, or nil if the key is absent. In both calls the pair may also
     be a map, ``{:value "a" :version 3}``, and may be nested in ``[key pair]``. The key may also be
@@ -57,8 +57,8 @@ class Versions(Objects):
             match entry.value:
                 case [key, value, version]:
                     return self.keys.of(key), [value, version]
-                case dict() as told if (key := _field(told, "key")) is not None:
-                    return self.keys.of(key), told
+                case dict() as output if (key := _field(output, "key")) is not None:
+                    return self.keys.of(key), output
                 case str() | int() as key if entry.type == "invoke" and entry.f in _GETS:
                     return self.keys.of(key), None
                 case _:
@@ -67,23 +67,23 @@ class Versions(Objects):
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         key, given = self.split(asked)
-        key, told = (key, None) if answered is None else self.split_answer(key, answered)
+        key, output = (key, None) if answered is None else self.split_answer(key, answered)
         call = self.call(key, given, asked)
-        yield self._exchange(call, told, answered)
+        yield self._exchange(call, output, answered)
         yield from unused_fields(given, *_FIELDS)
         if answered is None or answered.type != "ok":
             return
-        if isinstance(call, Read) and not isinstance(given, dict) and not repeats(told, given):
+        if isinstance(call, Read) and not isinstance(given, dict) and not repeats(output, given):
             yield from unused_argument(given, asked)
-        if isinstance(told, dict):
-            yield from unused_fields(told if told != given else None, *_FIELDS)
-        elif isinstance(call, Put) and told is not False:
-            yield from unused_answer(given, told, answered)
+        if isinstance(output, dict):
+            yield from unused_fields(output if output != given else None, *_FIELDS)
+        elif isinstance(call, Put) and output is not False:
+            yield from unused_answer(given, output, answered)
 
-    def _exchange(self, call: Call, told: Data, answered: HistoryEntry | None) -> Reading:
+    def _exchange(self, call: Call, output: Data, answered: HistoryEntry | None) -> Reading:
         if answered is None:
-            return Exchange(call, unanswered(answered))
-        error = f"{answered.error} {in_words(_field(told, 'err'))}".lower()
+            return Exchange(call, outcome_without_answer(answered))
+        error = f"{answered.error} {in_words(_field(output, 'err'))}".lower()
         if isinstance(call, Put):
             if "maybe" in error:
                 return Exchange(call, Ok())
@@ -91,16 +91,16 @@ class Versions(Objects):
             if mismatch in error or "nokey" in error:
                 return Exchange(call, Ok((False,)))
             if answered.type != "ok":
-                return Exchange(call, unanswered(answered))
+                return Exchange(call, outcome_without_answer(answered))
             if error.strip() not in ("", "ok"):
                 raise Unreadable(f"a put ends :ok, but with the error {error.strip()!r}", answered)
-            return Exchange(call, Ok((told is not False,)))
+            return Exchange(call, Ok((output is not False,)))
         if "nokey" in error:
             return Exchange(call, Ok((None,)))
         if answered.type != "ok":
-            return Exchange(call, unanswered(answered))
-        match _pair(told):
-            case None if told is None:
+            return Exchange(call, outcome_without_answer(answered))
+        match _pair(output):
+            case None if output is None:
                 return Exchange(call, Ok((None,)))
             case (value, version) if is_integer(version):
                 return Exchange(call, Ok(((scalar(value), version) if version else None,)))

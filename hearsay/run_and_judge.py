@@ -68,32 +68,32 @@ class JudgedRun:
         return tuple(sorted(kinds))
 
 
-def judged_live(
+def run_and_judge_live(
     store: RunStore,
-    config: RunOptions,
+    options: RunOptions,
     *,
     check_seconds: float,
     keep_valid: bool = True,
     campaign: str = "",
     system: System | None = None,
 ) -> JudgedRun:
-    """Run real processes as ``config`` says, judge the run, and keep it in the store.
+    """Run real processes as ``options`` says, judge the run, and keep it in the store.
 
     Args:
         keep_valid: If true, keep the run even if it is valid.
-        system: The user's system that ``config`` names, if it is already loaded.
+        system: The user's system that ``options`` names, if it is already loaded.
 
     Raises:
         BadInput, EnvironmentFailure, HistoryError: As ``run_live`` and ``analyze`` do.
     """
-    schedule = plan_faults(config)
-    theirs, config = prepare(config, schedule, system)
+    schedule = plan_faults(options)
+    user_system, options = prepare(options, schedule, system)
     clock = RunClock()
-    record = record_of(config, config.command(), (), clock.began_at, campaign=campaign)
+    record = record_of(options, options.command(), (), clock.began_at, campaign=campaign)
     run = store.create(record)
     has_failed = False
     try:
-        work = run_live(config, run, schedule, clock, _Nobody(), system=theirs)
+        work = run_live(options, run, schedule, clock, _Nobody(), system=user_system)
         if (incomplete := asyncio.run(work)) is not None:
             is_bad_input = incomplete.code is ExitCode.BAD_INPUT
             failure = BadInput if is_bad_input else EnvironmentFailure
@@ -101,7 +101,9 @@ def judged_live(
         judged = _judged(store, run, check_seconds)
         has_failed = not isinstance(judged.verdict, Valid)
     finally:
-        if theirs is not None and not has_failed:  # A database may write hundreds of megabytes.
+        if (
+            user_system is not None and not has_failed
+        ):  # A database may write hundreds of megabytes.
             run.drop_data()
     if has_failed or keep_valid:
         return judged
@@ -109,7 +111,7 @@ def judged_live(
     return replace(judged, run=None)
 
 
-def judged_simulated(
+def run_and_judge_simulated(
     store: RunStore,
     simulated: Simulated,
     command: str,
@@ -131,7 +133,7 @@ def judged_simulated(
             events=simulated.events,
         )
     record = record_of(
-        plan.config,
+        plan.options,
         command,
         arguments,
         0,
@@ -160,4 +162,4 @@ class _Nobody:
 
     def saw(self, event: Event) -> None: ...
 
-    def entered(self, phase: Phase, over: Nanos) -> None: ...
+    def enter_phase(self, phase: Phase, over: Nanos) -> None: ...

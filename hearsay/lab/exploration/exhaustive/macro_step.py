@@ -1,6 +1,6 @@
 """Conversations: something happens to one node, which sets off a chain of messages.
 
-Each step of the exhaustive search is one conversation, which may be cut short after any message.
+Each step of the exhaustive search is one macro step, which may be cut short after any message.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Opening(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Conversation:
+class MacroStep:
     """One step of an exhaustive search: an event at one node, and the messages that follow from it.
 
     Attributes:
@@ -46,7 +46,7 @@ class Conversation:
     end: int
 
 
-class ConversationEnd(NamedTuple):
+class MacroStepEnd(NamedTuple):
     """The result of one search step, for the nodes that took part in it.
 
     Attributes:
@@ -64,14 +64,14 @@ class ConversationEnd(NamedTuple):
 
 def endings(
     kind: NodeTemplate, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
-) -> dict[ConversationEnd, Conversation]:
+) -> dict[MacroStepEnd, MacroStep]:
     """Return every result that one search step can have, if it starts with the event ``opening``.
 
-    Each result is mapped to a step (a ``Conversation``) that produces it. ``rests`` holds the
+    Each result is mapped to a step (a ``MacroStep``) that produces it. ``rests`` holds the
     initial states of the nodes n0, n1 ... Results in which nothing happened are left out. If
     ``crashes`` is set, also check that a restarted node would read back what it has written.
     """
-    found: dict[ConversationEnd, Conversation] = {}
+    found: dict[MacroStepEnd, MacroStep] = {}
     nodes = tuple(range(len(rests)))
     # Stop after this many messages in a row that change nothing. Each hop between nodes may take
     # four: a heartbeat, a pull, and the answers to both.
@@ -80,18 +80,18 @@ def endings(
     for lost in ways:
         members = [Participant(kind, node, rest) for node, rest in enumerate(rests)]
         latest, idle = None, 0
-        for number, is_race in converse(members, opening, lost):
+        for number, is_race in take_macro_step(members, opening, lost):
             ending = _ending(members, crashes=crashes)
             idle = idle + 1 if ending == latest else 0
             if idle == patience:
                 break  # The nodes would go on for ever without changing state.
             if not idle:
                 latest = ending
-                found.setdefault(ending, Conversation(opening, nodes, lost, number))
+                found.setdefault(ending, MacroStep(opening, nodes, lost, number))
                 if is_race:
                     ways.append(lost | {number})
             if opening in {Opening.TIME_OUT, Opening.VOTE} and ending.rests[0].leads:
-                break  # The messages of a new leader belong to a later conversation.
+                break  # The messages of a new leader belong to a later macro step.
     return {
         ending: way
         for ending, way in found.items()
@@ -99,7 +99,7 @@ def endings(
     }
 
 
-def converse(
+def take_macro_step(
     members: Sequence[Participant], opening: Opening, lost: frozenset[int]
 ) -> Iterator[tuple[int, bool]]:
     """Apply the event ``opening`` to the first node, and deliver the resulting messages one by one.
@@ -148,7 +148,7 @@ def _link(message: Message) -> tuple[str, str]:
     return message.source, message.target
 
 
-def _ending(members: Sequence[Participant], *, crashes: bool) -> ConversationEnd:
+def _ending(members: Sequence[Participant], *, crashes: bool) -> MacroStepEnd:
     rests = [member.rest() for member in members]
     if rests[0].stands and any(r.voted and r.term == rests[0].term for r in rests[1:]):
         # A vote was given but did not elect the candidate. End the candidacy. No schedule is lost:
@@ -161,4 +161,4 @@ def _ending(members: Sequence[Participant], *, crashes: bool) -> ConversationEnd
         if isinstance(message.body, Values):
             read = rests[0].log[: message.body.index]
     broken = next(filter(None, (member.broken_rule(crashes=crashes) for member in members)), "")
-    return ConversationEnd(tuple(rests), max(committed, key=len), read, broken)
+    return MacroStepEnd(tuple(rests), max(committed, key=len), read, broken)

@@ -1,4 +1,4 @@
-"""The form of bank tests: transfers between accounts, and snapshots of all balances."""
+"""The codec of bank tests: transfers between accounts, and snapshots of all balances."""
 
 from __future__ import annotations
 
@@ -7,9 +7,8 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import Call, Read, Transfer, Txn
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members
-from hearsay.histories.formats.form import LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     NIL,
     Objects,
     answered_with,
@@ -18,11 +17,12 @@ from hearsay.histories.formats.forms.base import (
     scalar,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
 
 
 @dataclass(frozen=True, slots=True)
 class Banks(Objects):
-    """The form of banks: ``:transfer {:from 0 :to 1 :amount 5}`` and ``:read`` of ``{0 10, 1 20}``.
+    """The codec of banks: ``:transfer {:from 0 :to 1 :amount 5}``, ``:read`` of ``{0 10, 1 20}``.
 
     Each read becomes a transaction over all accounts that appear in any successful read or transfer
     of the file. An account that is missing from the read's answer counts as nil, so a read of nil
@@ -38,27 +38,29 @@ class Banks(Objects):
     only_key: ClassVar = ""
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        form = super(Banks, self).suited_to(entries, nil_is_absent=nil_is_absent)
+        codec = super(Banks, self).suited_to(entries, nil_is_absent=nil_is_absent)
         accounts: dict[str, dict[str, None]] = {}
         for entry in entries:
             if entry.type != "ok":
                 continue
-            match form.split(entry):
+            match codec.split(entry):
                 case bank, {"from": source, "to": target} if entry.f == "transfer":
                     named = [source, target]
-                case bank, told if entry.f != "transfer":
-                    named = [account for account, _ in _balances(told) or ()]
+                case bank, output if entry.f != "transfer":
+                    named = [account for account, _ in _balances(output) or ()]
                 case _:
                     continue
             accounts.setdefault(bank, {}).update(dict.fromkeys(map(in_words, named)))
-        return replace(form, accounts=accounts)
+        return replace(codec, accounts=accounts)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
         if isinstance(call, Transfer):
-            yield from super(Banks, self).answer(call, given, told, entry)
+            yield from super(Banks, self).answer(call, given, output, entry)
             yield from unused_fields(given, "from", "to", "amount")
             return
-        balances = _balances(told)
+        balances = _balances(output)
         if balances is None:
             yield LeftOut("reads whose answer is not a map or a vector of balances")
             return
@@ -84,18 +86,18 @@ class Banks(Objects):
                 raise self.unknown(asked)
 
 
-def _balances(told: Data) -> list[tuple[Data, Data]] | None:
+def _balances(output: Data) -> list[tuple[Data, Data]] | None:
     """Return the (account, balance) pairs in the answer of a read; ``None`` for another shape."""
-    match told:
+    match output:
         case None:
             return []
         case dict():
-            return list(told.items())
+            return list(output.items())
         case list():
-            pairs = [(each[0], each[1]) for each in told if type(each) is list and len(each) == 2]
-            if len(pairs) == len(told):
+            pairs = [(each[0], each[1]) for each in output if type(each) is list and len(each) == 2]
+            if len(pairs) == len(output):
                 return pairs
-            is_flat = not any(isinstance(each, list | dict) for each in told)
-            return list(enumerate(told)) if is_flat and not isinstance(told, Members) else None
+            is_flat = not any(isinstance(each, list | dict) for each in output)
+            return list(enumerate(output)) if is_flat and not isinstance(output, Members) else None
         case _:
             return None

@@ -1,4 +1,4 @@
-"""The forms of counters, locks and identifiers."""
+"""The codecs of counters, locks and identifiers."""
 
 from __future__ import annotations
 
@@ -8,9 +8,8 @@ from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     NIL,
     Objects,
     answered_with,
@@ -22,6 +21,7 @@ from hearsay.histories.formats.forms.base import (
     unused_argument,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _TELL_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
 NO_SUM: Final = LeftOut("reads whose answer is not a number")
@@ -31,7 +31,7 @@ _TOKENS: Final = ("fence", "token", "fencing-token")
 
 @dataclass(frozen=True, slots=True)
 class Counters(Objects):
-    """The form of counters: ``:add 3``, ``:increment``, ``:decrement``, and ``:read`` of the sum.
+    """The codec of counters: ``:add 3``, ``:increment``, ``:decrement``, and ``:read`` of the sum.
 
     A read may return the sums of several counters at once, ``{:x 1, :y 0}``.
     """
@@ -65,16 +65,18 @@ class Counters(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        if isinstance(call, Read) and isinstance(told, str) and _DIGITS.fullmatch(told):
-            told = int(told)  # Stores such as Redis answer with a text.
-        is_number = is_integer(told) or isinstance(told, float)
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        if isinstance(call, Read) and isinstance(output, str) and _DIGITS.fullmatch(output):
+            output = int(output)  # Stores such as Redis answer with a text.
+        is_number = is_integer(output) or isinstance(output, float)
         # If an increment has an amount, the answer normally repeats it: it is not the sum.
         if is_number and (isinstance(call, Read) or given is None):
-            return answered_with(call, scalar(number(told)))
+            return answered_with(call, scalar(number(output)))
         if isinstance(call, Increment):
-            return super(Counters, self).answer(call, number(given), number(told), entry)
-        if told is None:
+            return super(Counters, self).answer(call, number(given), number(output), entry)
+        if output is None:
             # To leave out a final read would hide that the whole counter is gone.
             return answered_with(call, None) if self.nil_is_absent or entry.final else (NIL,)
         return (NO_SUM,)
@@ -82,7 +84,7 @@ class Counters(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Locks(Objects):
-    """The form of lock tests: a process calls ``:acquire``, owns the lock, calls ``:release``.
+    """The codec of lock tests: a process calls ``:acquire``, owns the lock, calls ``:release``.
 
     If the invocation's value is a positive integer, it is the number of permits. An acquisition may
     return a fencing token, by itself or as ``:fence`` in a map.
@@ -102,24 +104,26 @@ class Locks(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
         assert isinstance(call, Acquire | Release), "a lock has only these calls"
-        match told:
+        match output:
             case dict() if isinstance(call, Acquire):
-                tokens = [name for name in _TOKENS if is_integer(told.get(name))][:1]
-                yield from answered_with(call, *(scalar(told[name]) for name in tokens))
-                yield from unused_fields(told, *tokens)
-            case _ if isinstance(call, Acquire) and given is None and is_integer(told):
-                yield from answered_with(call, told)
+                tokens = [name for name in _TOKENS if is_integer(output.get(name))][:1]
+                yield from answered_with(call, *(scalar(output[name]) for name in tokens))
+                yield from unused_fields(output, *tokens)
+            case _ if isinstance(call, Acquire) and given is None and is_integer(output):
+                yield from answered_with(call, output)
             case _:
-                yield from super(Locks, self).answer(call, given, told, entry)
+                yield from super(Locks, self).answer(call, given, output, entry)
         if given != call.permits:
             yield from unused_argument(given, entry)
 
 
 @dataclass(frozen=True, slots=True)
 class Identifiers(Objects):
-    """The form of unique-ID tests, in which each ``:generate`` call returns a new identifier."""
+    """The codec of unique-ID tests, in which each ``:generate`` call returns a new identifier."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"generate-id"}))
     only_key: ClassVar = "ids"
@@ -129,7 +133,9 @@ class Identifiers(Objects):
             raise self.unknown(asked)
         return GenerateId(key)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        if told is None or told is False:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        if output is None or output is False:
             raise Unreadable("a generate call must return the new identifier", entry)
-        return answered_with(call, scalar(told))
+        return answered_with(call, scalar(output))

@@ -47,7 +47,7 @@ class Precomputed:
     steps: KnownSteps
 
 
-def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
+def precompute(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
     """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
 
     ``examples`` has one op for each distinct pair of call and answer. ``apart`` says that the model

@@ -1,4 +1,4 @@
-"""The form of transactions as Elle has them: lists of steps, ``[[:append 3 7] [:r 5 nil]]``."""
+"""The codec of transactions as Elle has them: lists of steps, ``[[:append 3 7] [:r 5 nil]]``."""
 
 from __future__ import annotations
 
@@ -20,9 +20,8 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry, Members
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     REFUSED,
     KeyNames,
     elements,
@@ -30,11 +29,12 @@ from hearsay.histories.formats.forms.base import (
     in_order,
     in_words,
     is_status,
+    outcome_without_answer,
     repeats,
     scalar,
-    unanswered,
     unused_argument,
 )
+from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry, Members
 
 STORE: Final = ""
 """The ``Txn.key`` of transactions that all share one store, which needs no name."""
@@ -46,7 +46,7 @@ UNTOLD_READS: Final = LeftOut(
 
 @dataclass(frozen=True, slots=True)
 class Transactions:
-    """A form that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
+    """A codec that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
 
     The name in ``:f`` does not matter, except for ``:insert`` from Jepsen's test of predicate
     reads. There ``[k [a b]]`` describes a key with two cells, and nil leaves a cell alone. So
@@ -68,7 +68,7 @@ class Transactions:
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del entries, nil_is_absent  # In this form, nil always means that the key is absent.
+        del entries, nil_is_absent  # In this codec, nil always means that the key is absent.
         return replace(self, keys=KeyNames())
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
@@ -81,14 +81,16 @@ class Transactions:
     def _read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         store, given = _split(asked)
         if answered is None or answered.type != "ok":
-            yield Exchange(self._txn(store, self._steps(given, asked), asked), unanswered(answered))
+            yield Exchange(
+                self._txn(store, self._steps(given, asked), asked), outcome_without_answer(answered)
+            )
             return
-        other, told = _split(answered)
-        if told is None or is_status(told):
+        other, output = _split(answered)
+        if output is None or is_status(output):
             txn = self._txn(store, self._steps(given, asked), asked)
             # The results of its reads are unknown, but its writes took effect.
             writes = tuple(step for step in txn.micro if type(step) is not Read)
-            if told is False:
+            if output is False:
                 yield from (Exchange(txn, Failed("answered false")), REFUSED)
             elif writes or not txn.micro:
                 yield Exchange(Txn(txn.key, writes), Ok())
@@ -98,12 +100,12 @@ class Transactions:
             return
         meant_steps = [] if given is None else self._steps(given, asked)
         meant = None if given is None else self._txn(store, meant_steps, asked)
-        steps = self._steps(told, answered)
+        steps = self._steps(output, answered)
         txn = self._txn(store if other is None else other, steps, answered)
         if (
             meant is not None
             and txn != meant
-            and not (txn.key == meant.key and repeats(told, given))
+            and not (txn.key == meant.key and repeats(output, given))
         ):
             raise Unreadable("the completion and the invocation have different steps", answered)
         seen = (self._seen(step, answered) for step in steps if step[0] in _READS)
@@ -227,14 +229,14 @@ def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exc
         return None
     micro: list[Micro] = []
     seen: list[Value] = []
-    for step, told in zip(asked, answered, strict=True):
-        if type(step) is _Append and step == told:
+    for step, output in zip(asked, answered, strict=True):
+        if type(step) is _Append and step == output:
             micro.append(Append(keys.of(step.key), step.element))
-        elif type(step) is _Read and type(told) is _Read and step.key == told.key:
-            if step.seen and step != told:
+        elif type(step) is _Read and type(output) is _Read and step.key == output.key:
+            if step.seen and step != output:
                 return None
             micro.append(Read(keys.of(step.key)))
-            seen.append(told.seen or ())
+            seen.append(output.seen or ())
         else:
             return None
     return Exchange(Txn(STORE, tuple(micro)), Ok(tuple(seen)))

@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from hearsay.histories.formats.codec import Codec, Reading, Vocabulary
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.form import Form, Reading, Vocabulary
 
 
 @dataclass(frozen=True, slots=True)
 class NilIsAbsent:
-    """A wrapper that makes a form always take a read of nil to mean that the key was absent."""
+    """A wrapper that makes a codec always take a read of nil to mean that the key was absent."""
 
-    form: Form
+    codec: Codec
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the calls that the wrapped form allows."""
-        return self.form.vocabulary
+        """Return the calls that the wrapped codec allows."""
+        return self.codec.vocabulary
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
         del nil_is_absent
-        return self.form.suited_to(entries, nil_is_absent=True)
+        return self.codec.suited_to(entries, nil_is_absent=True)
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        return self.form.read(asked, answered)
+        return self.codec.read(asked, answered)

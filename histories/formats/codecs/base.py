@@ -1,4 +1,4 @@
-"""The base class of forms for single objects, and helpers to convert keys, outcomes and values."""
+"""The base class of codecs for single objects, and helpers to convert keys, outcomes and values."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members
-from hearsay.histories.formats.form import (
+from hearsay.histories.formats.codec import (
     Exchange,
     LeftOut,
     Reading,
@@ -29,6 +28,7 @@ from hearsay.histories.formats.form import (
     Vocabulary,
     unknown_field,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL: Final = LeftOut("reads that answered nil")
@@ -63,7 +63,7 @@ class KeyNames:
 
 @dataclass(frozen=True, slots=True)
 class Objects:
-    """The base class of forms in which each call acts on one object, identified by a key.
+    """The base class of codecs in which each call acts on one object, identified by a key.
 
     A subclass says what the calls are (``call``), and which answers it understands (``answer``).
     It passes every other answer on to this class, which names what it cannot use.
@@ -89,39 +89,41 @@ class Objects:
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         key, given = self.split(asked)
         if answered is None or answered.type != "ok":
-            yield Exchange(self.call(key, given, asked), unanswered(answered))
+            yield Exchange(self.call(key, given, asked), outcome_without_answer(answered))
             return
-        key, told = self.split_answer(key, answered)
+        key, output = self.split_answer(key, answered)
         may_fill = self.is_filled_in and not answered.returned and asked.f not in DELETES
-        if may_fill and not is_status(told) and repeats(told, given):
-            given = told
+        if may_fill and not is_status(output) and repeats(output, given):
+            given = output
         call = self.call(key, given, asked)
-        yield from self.answer(call, given, told, answered)
+        yield from self.answer(call, given, output, answered)
         is_delete = isinstance(call, Write) and asked.f in DELETES
         only_asks = asked.f in READS or isinstance(call, Read | Dequeue | GenerateId)
-        if is_delete or (only_asks and not self.is_repeated(given, told)):
+        if is_delete or (only_asks and not self.is_repeated(given, output)):
             yield from unused_argument(given, asked)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         """Return the call that the invocation ``asked`` stands for.  Raises Unreadable."""
         raise NotImplementedError
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
         """Return what a call that ended "ok" stands for; here, a call that returns nothing.
 
-        ``given`` and ``told`` are the values of the invocation and of the completion ``entry``,
+        ``given`` and ``output`` are the values of the invocation and of the completion ``entry``,
         without their keys.
 
         Raises:
             Unreadable: The answer has the wrong shape for this kind of call.
         """
-        if told is False and given is not False:
+        if output is False and given is not False:
             return Exchange(call, Failed("answered false")), REFUSED
-        return Exchange(call, Ok()), *unused_answer(given, told, entry)
+        return Exchange(call, Ok()), *unused_answer(given, output, entry)
 
-    def is_repeated(self, given: Data, told: Data) -> bool:
+    def is_repeated(self, given: Data, output: Data) -> bool:
         """Return whether the answer of a read says again what its invocation says."""
-        return given == told
+        return given == output
 
     def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         """Return the key of an entry, and its value without the key."""
@@ -135,17 +137,17 @@ class Objects:
         Raises:
             Unreadable: They have different keys.
         """
-        other, told = self.split(answered)
+        other, output = self.split(answered)
         if key != other and self.only_key not in (key, other):
             raise Unreadable(
                 f"has the key {other!r}, but the call that it completes has the key {key!r}",
                 answered,
                 "value" if answered.key is None else "key",
             )
-        return other if key == self.only_key else key, told
+        return other if key == self.only_key else key, output
 
     def unknown(self, asked: HistoryEntry) -> Unreadable:
-        """Return the error for a function that this form does not have."""
+        """Return the error for a function that this codec does not have."""
         return Unreadable(
             f"{asked.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
             f"is another name for one of these, use --rename {asked.f or 'NAME'}=NAME",
@@ -159,10 +161,10 @@ def answered_with(call: Call, *values: Value) -> tuple[Reading]:
     return (Exchange(call, Ok(values)),)
 
 
-def unused_answer(given: Data, told: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
-    """Name the answer ``told``, unless it only says "done" or repeats the argument ``given``."""
-    is_done = _is_blank(told, entry) or (is_status(told) and told is not False)
-    if not is_done and not is_same(told, given):
+def unused_answer(given: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Name the answer ``output``, unless it only says "done" or repeats the argument ``given``."""
+    is_done = _is_blank(output, entry) or (is_status(output) and output is not False)
+    if not is_done and not is_same(output, given):
         yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
@@ -183,9 +185,9 @@ def unused_fields(value: Data, *known: str) -> Iterator[LeftOut]:
         yield from (unknown_field(str(name)) for name in value if str(name).lower() not in known)
 
 
-def is_status(told: Data) -> bool:
+def is_status(output: Data) -> bool:
     """Return whether an answer may be just "done" or "not done"."""
-    return isinstance(told, bool) or told in ("ok", "OK")
+    return isinstance(output, bool) or output in ("ok", "OK")
 
 
 def is_same(left: Data, right: Data) -> bool:
@@ -195,16 +197,16 @@ def is_same(left: Data, right: Data) -> bool:
     return type(left) is type(right) and left == right
 
 
-def repeats(told: Data, given: Data) -> bool:
-    """Return whether ``told`` is ``given``, with any values in the place of its nils."""
-    if type(given) is type(told) is list:
-        return len(told) == len(given) and all(map(repeats, told, given))
-    if isinstance(given, dict) and isinstance(told, dict):
-        return all(repeats(told.get(name), item) for name, item in given.items())
-    return given is None or is_same(told, given)
+def repeats(output: Data, given: Data) -> bool:
+    """Return whether ``output`` is ``given``, with any values in the place of its nils."""
+    if type(given) is type(output) is list:
+        return len(output) == len(given) and all(map(repeats, output, given))
+    if isinstance(given, dict) and isinstance(output, dict):
+        return all(repeats(output.get(name), item) for name, item in given.items())
+    return given is None or is_same(output, given)
 
 
-def unanswered(completion: HistoryEntry | None) -> Outcome:
+def outcome_without_answer(completion: HistoryEntry | None) -> Outcome:
     """Return the outcome of a call that did not end "ok", or has no completion."""
     if completion is None:
         return UNFINISHED

@@ -1,8 +1,8 @@
-"""A *form* says how other tools write the histories of one kind of test.
+"""A *codec* says how other tools write the histories of one kind of test.
 
-Each workload and each model names the form of its histories; nothing is guessed from the names of
+Each workload and each model names the codec of its histories; nothing is guessed from the names of
 functions.  The same ``add`` adds an element to a set or a number to a counter, and ``[1 2]`` may be
-a key with its value or a single value.  The form decides which.
+a key with its value or a single value.  The codec decides which.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class LeftOut(NamedTuple):
 
 
 class Unreadable(Exception):
-    """An entry does not fit the form.  ``field`` names the offending field ("value", "f")."""
+    """An entry does not fit the codec.  ``field`` names the offending field ("value", "f")."""
 
     def __init__(self, problem: str, entry: HistoryEntry, field: str = "value") -> None:
         super().__init__(problem)
@@ -73,15 +73,15 @@ class Vocabulary:
         return ", ".join(steps if f == "txn" else f for f in sorted(self.functions))
 
 
-class Form(Protocol):
-    """A translation of entries into calls and outcomes.  Every form is an immutable value."""
+class Codec(Protocol):
+    """A translation of entries into calls and outcomes.  Every codec is an immutable value."""
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the calls that this form produces."""
+        """Return the calls that this codec produces."""
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
-        """Return this form, adapted to a file after looking at all its entries.
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+        """Return this codec, adapted to a file after looking at all its entries.
 
         For example, only the whole file shows whether all values are ``[key value]`` pairs.
 
@@ -101,5 +101,5 @@ class Form(Protocol):
             answered: Its completion; ``None`` if there is none.
 
         Raises:
-            Unreadable: The invocation or the completion does not fit this form.
+            Unreadable: The invocation or the completion does not fit this codec.
         """

@@ -15,7 +15,13 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.linearizability.near_linear.base import FAILED, OK, Clash, Rows, clash_of
+from hearsay.checker.linearizability.near_linear.base import (
+    FAILED,
+    OK,
+    PatternCounterexample,
+    Rows,
+    counterexample_of,
+)
 from hearsay.histories.columns import Int64s
 
 _READ, _WRITE, _CAS = range(3)
@@ -25,7 +31,7 @@ _EARLY: Final = "the value was seen before its only write began"
 _WITHIN: Final = "another value was written while the register must have held the value seen"
 
 
-def clash(rows: Rows, key: int, first: int) -> Clash | None:
+def counterexample(rows: Rows, key: int, first: int) -> PatternCounterexample | None:
     """Return a violation on ``key`` that needs no search to prove, or None if none is found.
 
     It looks for a value that nobody wrote, a value seen before its only write began, and a write
@@ -71,7 +77,7 @@ def _within(
     completed: Int64s,
     maker: Int64s,
     seers: Int64s,
-) -> Clash | None:
+) -> PatternCounterexample | None:
     """Return a violation if a whole write ran while the register must have held another value.
 
     For example: write 1, write 2, read 1, one after the other, with no other write of 1.
@@ -107,5 +113,5 @@ def _within(
     return _violation(low, core, _WITHIN, int(maker[seen[zone[found]]]))
 
 
-def _violation(low: int, core: list[int], hint: str, *more: int) -> Clash:
-    return clash_of({at + low for at in more}, [at + low for at in core], hint)
+def _violation(low: int, core: list[int], hint: str, *more: int) -> PatternCounterexample:
+    return counterexample_of({at + low for at in more}, [at + low for at in core], hint)

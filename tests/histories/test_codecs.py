@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -28,18 +28,18 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
+from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Reading, Unreadable
+from hearsay.histories.formats.codecs.absent import NilIsAbsent
+from hearsay.histories.formats.codecs.banks import Banks
+from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
+from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
+from hearsay.histories.formats.codecs.echoes import Echoes
+from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.orders import Presence, Subkeys
+from hearsay.histories.formats.codecs.registers import Registers, Texts
+from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
+from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, Form, LeftOut, Reading, Unreadable
-from hearsay.histories.formats.forms.absent import NilIsAbsent
-from hearsay.histories.formats.forms.banks import Banks
-from hearsay.histories.formats.forms.containers import Lists, Queues, Sets
-from hearsay.histories.formats.forms.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.forms.echoes import Echoes
-from hearsay.histories.formats.forms.logs import Logs
-from hearsay.histories.formats.forms.orders import Presence, Subkeys
-from hearsay.histories.formats.forms.registers import Registers, Texts
-from hearsay.histories.formats.forms.transactions import ANY_STORE, LISTS, REGISTERS
-from hearsay.histories.formats.forms.versions import Versions
 
 PUT = Put("register", "a", 3)
 ECHO = Txn("echo", (Write("echo", "a"), Read("echo")))
@@ -47,20 +47,20 @@ Asked = tuple[str, Data, str, Data]
 """A call: its function, its argument, how it ended, and the answer."""
 
 
-def readings(form: Form, *calls: Asked) -> list[Reading]:
-    """Parse ``calls`` with ``form``, as if process 0 had made them in turn; return the results."""
+def readings(codec: Codec, *calls: Asked) -> list[Reading]:
+    """Parse ``calls`` with ``codec``, as if process 0 had made them in turn; return the results."""
     entries = [
         HistoryEntry(number=2 * at + end, process=0, type=kind, f=f, value=value)
         for at, (f, given, ended, answered) in enumerate(calls)
         for end, (kind, value) in enumerate((("invoke", given), (ended, answered)))
     ]
-    suited = form.suited_to(entries)
+    suited = codec.suited_to(entries)
     pairs = zip(entries[::2], entries[1::2], strict=True)
     return [reading for pair in pairs for reading in suited.read(*pair)]
 
 
 @pytest.mark.parametrize(
-    ("form", "asked", "expected"),
+    ("codec", "asked", "expected"),
     [
         (Registers(), ("get", None, "ok", 3), Exchange(Read("register"), Ok((3,)))),
         (Registers(), ("put", 3, "ok", 3), Exchange(Write("register", 3), Ok())),
@@ -167,17 +167,17 @@ def readings(form: Form, *calls: Asked) -> list[Reading]:
         ),
     ],
 )
-def test_a_function_is_a_call(form: Form, asked: Asked, expected: Exchange) -> None:
-    assert readings(form, asked) == [expected]
+def test_a_function_is_a_call(codec: Codec, asked: Asked, expected: Exchange) -> None:
+    assert readings(codec, asked) == [expected]
     f, given, _, _ = asked
     for kind, outcome in (("fail", Failed("failed")), ("info", Indeterminate("unknown"))):
-        (ended,) = readings(form, (f, given, kind, None))
+        (ended,) = readings(codec, (f, given, kind, None))
         assert isinstance(ended, Exchange)
         assert ended.outcome == outcome
 
 
 @pytest.mark.parametrize(
-    ("form", "answer"),
+    ("codec", "answer"),
     [
         (Registers(), None),
         (Texts(), None),
@@ -190,8 +190,8 @@ def test_a_function_is_a_call(form: Form, asked: Asked, expected: Exchange) -> N
         (Subkeys(), 5),
     ],
 )
-def test_a_read_that_tells_nothing_is_left_out_and_says_why(form: Form, answer: Data) -> None:
-    (reading,) = readings(form, ("read", None, "ok", answer))
+def test_a_read_that_tells_nothing_is_left_out_and_says_why(codec: Codec, answer: Data) -> None:
+    (reading,) = readings(codec, ("read", None, "ok", answer))
     assert isinstance(reading, LeftOut)
     assert reading.reason.startswith(("reads that answered nil", "reads whose answer is not"))
 
@@ -236,7 +236,7 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
 
 
 @pytest.mark.parametrize(
-    ("form", "asked", "problem"),
+    ("codec", "asked", "problem"),
     [
         (Registers(), ("cas", 3, "ok", 3), "needs two values"),
         (
@@ -260,17 +260,17 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
         (LISTS, ("txn", [["r", 1, None]], "ok", [["r", 2, None]]), "different steps"),
     ],
 )
-def test_what_such_a_test_does_not_write_is_an_error(
-    form: Form, asked: Asked, problem: str
+def test_entry_that_such_a_test_does_not_write_is_an_error(
+    codec: Codec, asked: Asked, problem: str
 ) -> None:
     with pytest.raises(Unreadable) as raised:
-        readings(form, asked)
+        readings(codec, asked)
     assert problem in raised.value.problem
 
 
 def test_every_model_has_a_form_that_makes_only_calls_that_it_knows() -> None:
-    assert FORMS.keys() == MODELS.keys()
-    assert FORMS["key-value-store"] is ANY_STORE
+    assert CODECS.keys() == MODELS.keys()
+    assert CODECS["key-value-store"] is ANY_STORE
 
 
 def test_a_consumer_reads_on_from_its_last_poll_that_counted() -> None:
@@ -298,7 +298,7 @@ def test_a_consumer_reads_on_from_its_last_poll_that_counted() -> None:
     assert starts(first, ("subscribe", ["x"], "ok", ["x"]), again, again) == [None, None, None]
 
 
-def test_what_an_aborted_transaction_polled_is_judged_and_what_it_sent_was_not_sent() -> None:
+def test_aborted_transaction_keeps_its_polls_and_loses_its_sends() -> None:
     sent: Data = ["send", "x", 1]
     seen: Data = ["poll", {"y": [[0, 2]]}]
     assert readings(Logs(), ("txn", [sent, ["poll"]], "fail", [sent, seen])) == [

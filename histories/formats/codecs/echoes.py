@@ -1,4 +1,4 @@
-"""The form of echo tests, whose calls are answered with their own argument."""
+"""The codec of echo tests, whose calls are answered with their own argument."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from hearsay.histories.call import Call, Read, Txn, Write
+from hearsay.histories.formats.codec import Reading, Vocabulary
+from hearsay.histories.formats.codecs.base import Objects, answered_with, scalar, unused_fields
+from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Reading, Vocabulary
-from hearsay.histories.formats.forms.base import Objects, answered_with, scalar, unused_fields
-from hearsay.histories.formats.forms.transactions import REGISTERS
 
 
 @dataclass(frozen=True, slots=True)
 class Echoes(Objects):
-    """The form of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
+    """The codec of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
 
     An echo is read as a transaction that writes its value and reads it back.  A file may also
     record that transaction directly, as ``:txn``.
@@ -35,8 +35,10 @@ class Echoes(Objects):
             raise self.unknown(asked)
         return Txn(key, (Write(key, scalar(value)), Read(key)))
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        if isinstance(told, dict) and "echo" in told and told != given:
-            extra = unused_fields(told, "echo", "type", "msg_id", "in_reply_to")
-            return *answered_with(call, scalar(told["echo"])), *extra
-        return answered_with(call, scalar(told))
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        if isinstance(output, dict) and "echo" in output and output != given:
+            extra = unused_fields(output, "echo", "type", "msg_id", "in_reply_to")
+            return *answered_with(call, scalar(output["echo"])), *extra
+        return answered_with(call, scalar(output))

@@ -1,4 +1,4 @@
-"""The form of logs with offsets, as in Jepsen's and Maelstrom's tests of Kafka."""
+"""The codec of logs with offsets, as in Jepsen's and Maelstrom's tests of Kafka."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Ok, Poll, Send, Txn, Value
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     in_edn,
     in_words,
     is_integer,
+    outcome_without_answer,
     scalar,
-    unanswered,
     unused_argument,
 )
-from hearsay.histories.formats.forms.transactions import STORE
+from hearsay.histories.formats.codecs.transactions import STORE
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
@@ -25,7 +25,7 @@ _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partit
 
 @dataclass(frozen=True, slots=True)
 class Logs:
-    """The form of transactions that send messages to logs and poll them.
+    """The codec of transactions that send messages to logs and poll them.
 
         [[:send k 7]     [:poll]]
         [[:send k [4 7]] [:poll {k [[3 6] [4 7]]}]]
@@ -95,14 +95,14 @@ class Logs:
                 yield from _not_repeated(asked, entry, steps)
             return
         if steps or not polls:
-            yield Exchange(Txn(STORE, steps), unanswered(answered))
+            yield Exchange(Txn(STORE, steps), outcome_without_answer(answered))
         if polls:  # Polled messages must be right even if the transaction does not commit.
             yield Exchange(Txn(STORE, tuple(polls)), Ok(tuple(seen)))
 
 
 @dataclass(frozen=True, slots=True)
 class RawLogs(Logs):
-    """The form for histories of Hearsay's ``log`` workload.
+    """The codec for histories of Hearsay's ``log`` workload.
 
     The base class parses sends and polls, which refer to offsets in a log. This class adds
     ``read``, which returns the whole log, and a ``txn`` of appends, which adds several entries.
@@ -182,9 +182,9 @@ def _of_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, list[
             raise Unreadable("a poll must return a map, {key [[offset message] ...]}", entry)
 
 
-def _messages(told: Data, entry: HistoryEntry) -> list[list[Data]]:
-    if isinstance(told, list):
-        pairs = [each for each in told if isinstance(each, list) and len(each) == 2]
-        if len(pairs) == len(told):
+def _messages(output: Data, entry: HistoryEntry) -> list[list[Data]]:
+    if isinstance(output, list):
+        pairs = [each for each in output if isinstance(each, list) and len(each) == 2]
+        if len(pairs) == len(output):
             return pairs
     raise Unreadable("a poll must return pairs, [[offset message] ...]", entry)

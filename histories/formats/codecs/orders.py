@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Read, Txn, Write
+from hearsay.histories.formats.codec import LeftOut, Reading, Vocabulary
+from hearsay.histories.formats.codecs.base import KeyNames, Objects, answered_with, scalar
+from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import LeftOut, Reading, Vocabulary
-from hearsay.histories.formats.forms.base import KeyNames, Objects, answered_with, scalar
-from hearsay.histories.formats.forms.transactions import REGISTERS
 
 _ODD_SUBKEY: Final = LeftOut("values of subkeys that are not their names, taken as present")
 _READ: Final = Txn("", ())
@@ -54,17 +54,17 @@ class Presence(Snapshots):
     """
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        form = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
+        codec = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
         written: dict[str, dict[str, None]] = {}
         for entry in entries:
-            key, value = form.split(entry)
+            key, value = codec.split(entry)
             if entry.f in ("write", "insert", "add") and value is not None:
-                written.setdefault(key, {})[form.register(key, value)] = None
+                written.setdefault(key, {})[codec.register(key, value)] = None
             elif entry.f in ("read", "get") and isinstance(value, list):
                 # Keep values that nobody wrote, too, so that the checker can report them.
-                seen = (form.register(key, each) for each in value)
+                seen = (codec.register(key, each) for each in value)
                 written.setdefault(key, {}).update(dict.fromkeys(seen))
-        return replace(form, written=written)
+        return replace(codec, written=written)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
@@ -75,12 +75,14 @@ class Presence(Snapshots):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        match call, told:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        match call, output:
             case Write(), _:
-                return super(Presence, self).answer(call, given, told, entry)
+                return super(Presence, self).answer(call, given, output, entry)
             case _, list() | None:
-                there = {self.register(call.key, value) for value in told or ()}
+                there = {self.register(call.key, value) for value in output or ()}
                 known = self.written.get(call.key, {})
                 return answered_with(call, *(1 if each in there else None for each in known))
             case _:
@@ -89,7 +91,7 @@ class Presence(Snapshots):
 
 @dataclass(frozen=True, slots=True)
 class Subkeys(Snapshots):
-    """The form in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
+    """The codec in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
 
     A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
     of writing, and nil for an absent subkey.
@@ -115,13 +117,15 @@ class Subkeys(Snapshots):
                     pass
         return replace(self, keys=keys, widths=widths, has_names=has_names)
 
-    def is_repeated(self, given: Data, told: Data) -> bool:
-        return given == told or (isinstance(told, list) and told[:1] == [given])
+    def is_repeated(self, given: Data, output: Data) -> bool:
+        return given == output or (isinstance(output, list) and output[:1] == [given])
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        match call, told:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        match call, output:
             case _ if call != _READ:
-                return super(Subkeys, self).answer(call, given, told, entry)
+                return super(Subkeys, self).answer(call, given, output, entry)
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
                 reads = tuple(Read(f"{name}.{at}") for at in reversed(range(len(seen))))

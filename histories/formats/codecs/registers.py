@@ -7,9 +7,8 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import (
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import (
     DELETES,
     NIL,
     READS,
@@ -18,11 +17,12 @@ from hearsay.histories.formats.forms.base import (
     in_edn,
     is_same,
     is_status,
+    outcome_without_answer,
     repeats,
     scalar,
-    unanswered,
     unused_answer,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 CORRECTED: Final = LeftOut("values of writes whose :ok names another value, which was used instead")
 GUESSED: Final = LeftOut("nils in writes of unknown outcome, filled in from a later read")
@@ -39,7 +39,7 @@ _SWAPS: Final = ("swap", "get-and-set", "getset")
 
 @dataclass(frozen=True, slots=True)
 class Registers(Objects):
-    """The form of registers: ``:read``, ``:write 3``, ``:cas [old new]``, ``:swap 3``, ``:delete``.
+    """A register codec: ``:read``, ``:write 3``, ``:cas [old new]``, ``:swap 3``, ``:delete``.
 
     A delete writes nil, so in a file with deletes a read of nil means that the key was absent. A
     call that returns the old value, such as a swap, is a compare-and-set of exactly that value.
@@ -59,11 +59,11 @@ class Registers(Objects):
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         deletes = any(entry.f in DELETES for entry in entries)
-        form = super(Registers, self).suited_to(entries, nil_is_absent=nil_is_absent or deletes)
+        codec = super(Registers, self).suited_to(entries, nil_is_absent=nil_is_absent or deletes)
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
-        written = frozenset((key, scalar(value)) for key, value in map(form.split, writes))
+        written = frozenset((key, scalar(value)) for key, value in map(codec.split, writes))
         has_gaps = any(value is None or "nil" in str(value) for _, value in written)
-        return replace(form, written=written, guessed=form.guesses(entries) if has_gaps else {})
+        return replace(codec, written=written, guessed=codec.guesses(entries) if has_gaps else {})
 
     def guesses(self, entries: Sequence[HistoryEntry]) -> dict[int, Data]:
         """Return a value for writes whose completion would have supplied it, but never came.
@@ -105,7 +105,7 @@ class Registers(Objects):
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if asked.number in self.guessed:
             call = self.call(self.split(asked)[0], self.guessed[asked.number], asked)
-            return Exchange(call, unanswered(answered)), GUESSED
+            return Exchange(call, outcome_without_answer(answered)), GUESSED
         return super(Registers, self).read(asked, answered)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
@@ -125,26 +125,28 @@ class Registers(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
         if isinstance(call, Read):
-            said = entry.error if told is None else scalar(told)
+            said = entry.error if output is None else scalar(output)
             if said == _NOT_FOUND and (call.key, said) not in self.written:
                 return answered_with(call, None)
-            is_blank = told is None and not self.nil_is_absent
-            return (NIL,) if is_blank else answered_with(call, scalar(told))
-        if isinstance(told, dict) and list(told) == [PREVIOUS] and not is_same(told, given):
-            return self.replacing(call, scalar(told[PREVIOUS]))
+            is_blank = output is None and not self.nil_is_absent
+            return (NIL,) if is_blank else answered_with(call, scalar(output))
+        if isinstance(output, dict) and list(output) == [PREVIOUS] and not is_same(output, given):
+            return self.replacing(call, scalar(output[PREVIOUS]))
         match call:
             case Write() if entry.f in _SWAPS:
-                return self.replacing(call, scalar(told))
+                return self.replacing(call, scalar(output))
             case CompareAndSet():
-                return _compared(call, given, told, entry)
+                return _compared(call, given, output, entry)
             case Write() if entry.f in DELETES:
-                return self._deleted(call, given, told, entry)
-            case Write() if not (told is None or is_status(told) or is_same(told, given)):
-                return self._corrected(call, given, told, entry)
+                return self._deleted(call, given, output, entry)
+            case Write() if not (output is None or is_status(output) or is_same(output, given)):
+                return self._corrected(call, given, output, entry)
             case _:
-                return super(Registers, self).answer(call, given, told, entry)
+                return super(Registers, self).answer(call, given, output, entry)
 
     def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
         """Return the operation for an update that found the value ``old``."""
@@ -153,38 +155,38 @@ class Registers(Objects):
         return answered_with(call, old)
 
     def _deleted(
-        self, call: Write, given: Data, told: Data, entry: HistoryEntry
+        self, call: Write, given: Data, output: Data, entry: HistoryEntry
     ) -> Iterator[Reading]:
         """Yield the operations of a delete, which may answer whether the key was there."""
-        if told is False:
+        if output is False:
             yield Exchange(Read(call.key), Ok((None,)))
             return
         yield Exchange(call, Ok())
-        if told is True and entry.returned:
+        if output is True and entry.returned:
             yield WAS_THERE
             if self.absent is None:  # A text may be there, and yet be empty.
                 yield Exchange(CompareAndSet(call.key, None, None), Ok((UNTOLD,)))
-        yield from unused_answer(given, told, entry)
+        yield from unused_answer(given, output, entry)
 
     def _corrected(
-        self, call: Write, given: Data, told: Data, entry: HistoryEntry
+        self, call: Write, given: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Reading]:
         """Return a write whose completion has another value; as in Knossos, that one counts."""
-        is_like = type(told) is type(given)
+        is_like = type(output) is type(given)
         if entry.returned or not is_like:
-            return super(Registers, self).answer(call, given, told, entry)
-        if (call.key, scalar(told)) in self.written:
+            return super(Registers, self).answer(call, given, output, entry)
+        if (call.key, scalar(output)) in self.written:
             raise Unreadable(
-                f"the write of {in_edn(given)[:40]} answers {in_edn(told)[:40]}, the value of "
+                f"the write of {in_edn(given)[:40]} answers {in_edn(output)[:40]}, the value of "
                 f"another write; if writes return the old value, use --rename {entry.f}=swap",
                 entry,
             )
-        return Exchange(Write(call.key, scalar(told)), Ok()), CORRECTED
+        return Exchange(Write(call.key, scalar(output)), Ok()), CORRECTED
 
 
 @dataclass(frozen=True, slots=True)
 class Texts(Registers):
-    """The form of strings, as in Porcupine's key-value tests: registers with ``:append``.
+    """The codec of strings, as in Porcupine's key-value tests: registers with ``:append``.
 
     A ``:get-and-append`` returns the old string.
     """
@@ -198,10 +200,12 @@ class Texts(Registers):
             return Append(key, scalar(value))
         return super(Texts, self).call(key, value, asked)
 
-    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
-        if entry.f == "get-and-append" and not isinstance(told, dict):
-            return self.replacing(call, scalar(told))
-        return super(Texts, self).answer(call, given, told, entry)
+    def answer(
+        self, call: Call, given: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        if entry.f == "get-and-append" and not isinstance(output, dict):
+            return self.replacing(call, scalar(output))
+        return super(Texts, self).answer(call, given, output, entry)
 
     def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
         if isinstance(call, Append):
@@ -210,14 +214,15 @@ class Texts(Registers):
 
 
 def _compared(
-    call: CompareAndSet, given: Data, told: Data, entry: HistoryEntry
+    call: CompareAndSet, given: Data, output: Data, entry: HistoryEntry
 ) -> Iterable[Reading]:
     """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
-    if told is False:
+    if output is False:
         return answered_with(call, UNTOLD)
-    if any(unused_answer(given, told, entry)) and not is_same(scalar(told), call.replacement):
+    if any(unused_answer(given, output, entry)) and not is_same(scalar(output), call.replacement):
         raise Unreadable(
-            f"a compare-and-set answers {in_edn(told)[:40]}, which does not say whether it swapped;"
+            f"a compare-and-set answers {in_edn(output)[:40]},"
+            " which does not say whether it swapped;"
             " it must answer true or false, or repeat [expected replacement]",
             entry,
         )

@@ -16,7 +16,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
     NoSuchCondition,
     WeakerChecker,
 )
-from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.models.nondeterministic import as_model
 from hearsay.checker.transactions.checker import WORKLOADS as KINDS
 from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
@@ -25,8 +25,8 @@ from hearsay.errors import BadInput
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import Opened
-from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.absent import NilIsAbsent
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.codecs.absent import NilIsAbsent
 from hearsay.histories.history import History
 from hearsay.limits import not_one_of
 from hearsay.workloads.errors import BadOption
@@ -88,12 +88,12 @@ NOTHING_ASKED: Final = CheckOptions()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Question:
-    """A specification of how to judge a history: its checkers, input form and initial values.
+class CheckSpec:
+    """A specification of how to judge a history: its checkers, input codec and initial values.
 
     Attributes:
         name: A label for messages, in the form of an option, such as "--model register".
-        form: The form in which other tools write such histories.
+        codec: The codec in which other tools write such histories.
         checkers: The checkers that judge it.
         is_default: True if neither the user nor the file named a model or a workload.
         is_run: True if the history is a run's journal, and is judged by that run's own workload and
@@ -103,7 +103,7 @@ class Question:
     """
 
     name: str
-    form: Form
+    codec: Codec
     checkers: tuple[Checker, ...]
     is_default: bool = False
     is_run: bool = False
@@ -116,10 +116,10 @@ class Question:
             return checker
         from hearsay.checker.unknown_beginning import FromAnyBeginning  # noqa: PLC0415  Slow.
 
-        vocabulary = self.form.vocabulary
+        vocabulary = self.codec.vocabulary
         return FromAnyBeginning(checker, vocabulary.functions | vocabulary.steps)
 
-    def begun(self, history: History) -> History:
+    def add_initial_state(self, history: History) -> History:
         """Return ``history`` with its initial state, or with a likely one if that is unknown.
 
         Raises:
@@ -128,14 +128,14 @@ class Question:
         contents = first_seen(history) if self.is_initial_unknown else self.initial
         if contents is None or contents == {}:
             return history
-        vocabulary = self.form.vocabulary
+        vocabulary = self.codec.vocabulary
         try:
             return with_beginning(history, contents, vocabulary.functions | vocabulary.steps)
         except ValueError as error:
             raise BadInput(f"--initial: {error}") from error
 
 
-def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
+def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpec:
     """Return how to judge a history, given the user's options.
 
     Args:
@@ -158,22 +158,22 @@ def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
     # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)
     if may_be_model and name in MODELS and not asked.of_transactions:
-        question = replace(_by_model(name, asked), is_default=asked.model is None)
-        return _begun_with(asked, question)
+        spec = replace(_by_model(name, asked), is_default=asked.model is None)
+        return _begun_with(asked, spec)
     return _begun_with(asked, _by_workload(name, asked, opened))
 
 
-def _begun_with(asked: CheckOptions, question: Question) -> Question:
-    """Return ``question`` with the objects' initial values set from ``--initial``, if given."""
-    if asked.initial is None or question.name == f"--model {SEMAPHORE}":
-        return question
+def _begun_with(asked: CheckOptions, spec: CheckSpec) -> CheckSpec:
+    """Return ``spec`` with the objects' initial values set from ``--initial``, if given."""
+    if asked.initial is None or spec.name == f"--model {SEMAPHORE}":
+        return spec
     if asked.initial == UNKNOWN:
-        return replace(question, initial=None, is_initial_unknown=True)
+        return replace(spec, initial=None, is_initial_unknown=True)
     initial = _initial(asked.initial)
     if initial is None:
         # The user says that objects began empty, so a read of nil means "absent", not "unknown".
-        return replace(question, initial=None, form=NilIsAbsent(question.form))
-    return replace(question, initial=initial)
+        return replace(spec, initial=None, codec=NilIsAbsent(spec.codec))
+    return replace(spec, initial=initial)
 
 
 SEMAPHORE: Final = "semaphore"
@@ -214,7 +214,7 @@ def renamed_by(texts: Iterable[str]) -> dict[str, str]:
 # --- models ------------------------------------------------------------------------
 
 
-def _by_model(name: str, asked: CheckOptions) -> Question:
+def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
     if asked.options:
         raise BadInput("--option needs --workload")
     permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
@@ -224,7 +224,9 @@ def _by_model(name: str, asked: CheckOptions) -> Question:
         model = MODELS[name](permits)
     except ValueError as error:
         raise BadInput(f"--initial: {error}") from error
-    return Question(name=f"--model {name}", form=FORMS[name], checkers=(_condition(asked, model),))
+    return CheckSpec(
+        name=f"--model {name}", codec=CODECS[name], checkers=(_condition(asked, model),)
+    )
 
 
 def _condition(
@@ -261,11 +263,11 @@ def _each(jobs: int) -> Each:
 # --- workloads ---------------------------------------------------------------------
 
 
-def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Question:
+def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
-    peer = meant_by(name, theirs=opened is None)
+    peer = meant_by(name, is_foreign=opened is None)
     if peer.workload not in catalogue.WORKLOADS:
         if asked.model is not None:
             raise BadInput(f"--model: {not_one_of(name, MODELS)}")
@@ -291,9 +293,9 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Quest
         raise BadInput(f"--option: {error}") from error
     # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
     judges = [each for each in chosen.checkers() if is_run or not isinstance(each, VacuityChecker)]
-    return Question(
+    return CheckSpec(
         name=f"--workload {name}",
-        form=chosen.form,
+        codec=chosen.codec,
         checkers=tuple(as_asked(name, each, asked) for each in judges),
         is_run=is_run,
         initial=peer.initial,
