@@ -20,7 +20,7 @@ PACKAGES = (
     "tests",
 )
 LOOKED_AT = (
-    *(ast.FunctionDef, ast.AsyncFunctionDef, ast.Call, ast.Expr),
+    *(ast.FunctionDef, ast.AsyncFunctionDef, ast.Call),
     *(ast.Import, ast.ImportFrom, ast.ExceptHandler),
 )
 
@@ -41,7 +41,7 @@ def parsed(path: Path) -> ast.Module:
 
 @cache
 def nodes(path: Path) -> tuple[ast.AST, ...]:
-    """Return the AST nodes that style tests need: functions, calls, docstrings, imports, handlers.
+    """Return the AST nodes that style tests need: functions, calls, imports, handlers.
 
     The result is cached: walking every file takes a second, and half a dozen tests need it.
     """
