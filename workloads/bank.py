@@ -22,9 +22,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Read, Transfer, Txn
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.banks import Banks
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -90,9 +87,6 @@ class Bank:
         first, *others = _accounts(self.options)
         for account in others:
             yield UntilOk(Repeat(once(Transfer(STORE, first, account, 0))))
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, Consistency.LINEARIZABLE)
 
     def checkers(self) -> tuple[Checker, ...]:
         is_borrowed = self.options.funds is Funds.BORROWED

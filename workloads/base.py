@@ -1,4 +1,4 @@
-"""The interface of a workload: its calls, their translation into requests, and its checkers."""
+"""The interface of a workload: its calls and its checkers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from typing import Protocol
 from hearsay.checker.base import Checker
 from hearsay.histories.call import Call
 from hearsay.histories.formats.codec import Codec
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.workloads.generators.base import Generator
 
 
@@ -43,7 +42,5 @@ class Workload(Protocol):
 
         ``calls`` are all calls of the run so far, oldest first.
         """
-
-    def to_request(self, call: Call) -> Request: ...
 
     def checkers(self) -> tuple[Checker, ...]: ...

@@ -25,9 +25,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.containers import Sets
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.final_reads import read_all
@@ -66,9 +63,6 @@ class Broadcast:
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         return read_all(map(Read, keys_of(calls)), may_lag=True)
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, Consistency.LOCAL)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (

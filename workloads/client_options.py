@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.workloads.options import option
 
 TXN_BURST: Final = 5
@@ -21,6 +20,13 @@ class Contact(Enum):
     """Each operation starts at the next node, round-robin."""
     LEADER = "leader"
     """The node that leads, as far as the client knows."""
+
+
+class Retries(Enum):
+    """The requests that a client of the built-in cluster sends again."""
+
+    NONE = "none"
+    EXACTLY_ONCE = "exactly-once"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,14 +54,6 @@ class ClientOptions:
         Retries.NONE,
         "none: resend a request only if it was refused; exactly-once: also if it got no answer",
     )
-
-    @property
-    def policy(self) -> ClientPolicy:
-        return ClientPolicy(
-            retries=self.retries,
-            roams=self.clients is Contact.ROAMING,
-            follows=self.clients is Contact.LEADER,
-        )
 
 
 CLIENTS: Final = ClientOptions()

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hearsay.histories.call import Call
-from hearsay.histories.notation import describe_call
-
 
 class WorkloadError(Exception):
     """The base class of all errors that workloads raise."""
@@ -26,10 +23,3 @@ class BadOption(WorkloadError, ValueError):
     def __init__(self, name: str, problem: str) -> None:
         super().__init__(f"{name}: {problem}")
         self.name = name
-
-
-class UnsupportedCall(WorkloadError):
-    """The store under test has no command that implements the given call."""
-
-    def __init__(self, call: Call) -> None:
-        super().__init__(f"the key-value store has no command for {describe_call(call)!r}")

@@ -22,9 +22,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, GenerateId
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.counters import Identifiers
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import EachWorker, Generator, Repeat, once
 from hearsay.workloads.options import option
 
@@ -51,9 +48,6 @@ class Ids:
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         del calls
         return EachWorker(Repeat(once(GenerateId("ids")), self.options.final_ids))
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, Consistency.LINEARIZABLE)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (

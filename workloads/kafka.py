@@ -22,7 +22,6 @@ from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.histories.call import Call, Indeterminate, Ok, Poll, Send, Txn
 from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.generators.base import (
     Completion,
     Context,
@@ -91,5 +90,4 @@ WORKLOAD: Final = KeyedWorkload(
     judges=(KafkaChecker(),),
     around=Consumers,
     last=poll_all,
-    reads=Consistency.LOCAL,
 )

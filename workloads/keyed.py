@@ -29,9 +29,6 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.op import ProcessId
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -244,7 +241,6 @@ class KeyedWorkload(Generic[Chosen]):
         around: Wraps the main generator, for example to add a release after each lock acquisition.
         last: Builds the generator of final reads. Its argument is the run's calls. If it is
             ``None``, every key is read.
-        reads: The consistency that reads ask for.
         observed_min: The run is inconclusive if it has fewer observations than this.
         acknowledged_min: The run is inconclusive if fewer operations than this are answered.
     """
@@ -256,7 +252,6 @@ class KeyedWorkload(Generic[Chosen]):
     judges: tuple[Checker, ...] | Callable[[Chosen], tuple[Checker, ...]]
     around: Callable[[KeyedCalls], Generator] = lambda calls: calls
     last: Callable[[Iterable[Call]], Generator] | None = None
-    reads: Consistency = Consistency.LINEARIZABLE
     observed_min: int = 10
     acknowledged_min: int = 50
 
@@ -272,9 +267,6 @@ class KeyedWorkload(Generic[Chosen]):
         if self.last is not None:
             return self.last(calls)
         return read_all(_reads_of(calls), may_lag=self.options.converges)
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, self.reads)
 
     def checkers(self) -> tuple[Checker, ...]:
         converges = self.options.converges

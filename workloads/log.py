@@ -25,11 +25,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Read, Txn
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.logs import RawLogs
-from hearsay.system_under_test.gossip_raft.core.client_session import Execute, Request
-from hearsay.system_under_test.gossip_raft.core.messages import ReadLog
-from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Raw
-from hearsay.workloads.client import json_of_entry
-from hearsay.workloads.errors import UnsupportedCall
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -48,9 +43,6 @@ from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
 
 LOG: Final = "log"
-ENTRIES_MAX: Final = 1_000_000
-"""The most entries that a read asks for; nodes also limit their answers themselves."""
-
 EMPTY: Final = Txn(LOG, (Append(LOG, None),))
 
 
@@ -84,16 +76,6 @@ class LogWorkload:
         last = UntilOk(LogCalls(only_appends, Draws(0), sent))
         # The driver repeats the first call until the cluster has recovered, so it must be a read.
         return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
-
-    def to_request(self, call: Call) -> Request:
-        match call:
-            case Read():
-                return ReadLog(LogIndex(1), ENTRIES_MAX)
-            case Txn(micro=micro):
-                elements = [step.element for step in micro if isinstance(step, Append)]
-                return Execute(tuple(Raw(json_of_entry(element)) for element in elements))
-            case _:
-                raise UnsupportedCall(call)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (

@@ -21,9 +21,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.transactions import REGISTERS
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -63,9 +60,6 @@ class MiniWorkload:
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         return read_written(calls)
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, Consistency.LINEARIZABLE)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (

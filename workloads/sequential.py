@@ -22,9 +22,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.orders import Subkeys
-from hearsay.system_under_test.gossip_raft.core.client_session import Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -132,9 +129,6 @@ class Sequential:
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         groups = {_group(call.key) for call in calls if isinstance(call, Write)}
         return read_all(_reversed(group, self.options.registers) for group in sorted(groups)[::-1])
-
-    def to_request(self, call: Call) -> Request:
-        return request_of(call, Consistency.LINEARIZABLE)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (

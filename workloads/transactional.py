@@ -18,10 +18,6 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
-from hearsay.system_under_test.gossip_raft.core import types as core
-from hearsay.system_under_test.gossip_raft.core.client_session import Execute, Request
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -102,17 +98,6 @@ class TxnWorkload:
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         return read_written(calls)
-
-    def to_request(self, call: Call) -> Request:
-        request = request_of(call, Consistency.LINEARIZABLE)
-        match request:
-            case Execute(commands=(core.Txn(micro=(*steps, core.Append(key=key) as last)),)) if (
-                key == SPOILT
-            ):
-                # The put makes the key a number, so the append and its transaction are refused.
-                return Execute((core.Txn((*steps, core.Put(SPOILT, 0), last)),))
-            case _:
-                return request
 
     def checkers(self) -> tuple[Checker, ...]:
         partial = self.write is Write and self.options.history is Extent.PARTIAL

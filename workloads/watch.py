@@ -23,7 +23,6 @@ from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.histories.call import Call, Poll, Send, Txn
 from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.kafka import Consumers, poll_all
 from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions
 from hearsay.workloads.options import option
@@ -62,5 +61,4 @@ WORKLOAD: Final = KeyedWorkload(
     judges=(WatchChecker(),),
     around=Consumers,
     last=poll_all,
-    reads=Consistency.LOCAL,
 )

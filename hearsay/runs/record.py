@@ -8,8 +8,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.workloads.client_options import Retries
 from hearsay.workloads.generators.scripted import ScriptedCall
 
 SCHEMA_VERSION: Final = 2

@@ -39,6 +39,7 @@ from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CONDITIONS
+from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import opening_of, workload_of
 from hearsay.seeds import derive
@@ -64,7 +65,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.catalogue import options
-from hearsay.workloads.client import outcome_of
 from hearsay.workloads.options import Option, Setting
 from tests.hearsay.virtual_run import Run, instant
 
@@ -255,7 +255,7 @@ class _Cluster:
     # --- the store -------------------------------------------------------------------
 
     def _executed(self, process: ProcessId, call: Call) -> Outcome:
-        request = self._workload.to_request(call)
+        request = request_of(call, self._workload.name)
         match request:
             case ReadKeys(keys=keys, consistency=consistency):
                 is_local = self._has_stale_reads or consistency is Consistency.LOCAL

@@ -54,7 +54,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     DIRECTED: frozenset({CORE, PORTS, HOST, MUTANTS}),
     "hearsay.nemesis": frozenset({"hpack", "hyperframe"})
     | frozenset({CONTROL, CONDITIONS, MACHINE, NAMES, "hearsay.histories", "msgspec"}),
-    "hearsay.workloads": frozenset({"hearsay.histories", "hearsay.checker", CORE}),
+    "hearsay.workloads": frozenset({"hearsay.histories", "hearsay.checker"}),
     "hearsay.protos": frozenset({"grpc", "grpc_tools", "google.protobuf"}),
     "hearsay": frozenset(
         {

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from hearsay.histories.call import Call, CompareAndSet, Increment, Ok, Read, Txn, Write
 from hearsay.histories.op import Nanos
+from hearsay.lab.cluster.requests import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.base import Workload
@@ -107,9 +108,9 @@ def test_a_stored_setting_that_the_workload_does_not_have_is_refused() -> None:
 
 
 def test_clients_repeat_nothing_and_stay_where_they_are_unless_told() -> None:
-    assert clients({}).policy == ClientPolicy(retries=Retries.NONE, roams=False)
+    assert policy_of(clients({})) == ClientPolicy(retries=Retries.NONE, roams=False)
     chosen = clients({"retries": "exactly-once", "clients": "roaming", "reads-percent": 3})
-    assert chosen.policy == ClientPolicy(retries=Retries.EXACTLY_ONCE, roams=True)
+    assert policy_of(chosen) == ClientPolicy(retries=Retries.EXACTLY_ONCE, roams=True)
 
 
 @pytest.mark.parametrize("percent", [0, 10, 90, 100])

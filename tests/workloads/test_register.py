@@ -24,7 +24,6 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.workloads.catalogue import WORKLOADS, workload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
@@ -126,10 +125,6 @@ def test_other_seeds_make_other_calls() -> None:
 
 def test_without_calls_there_is_nothing_to_read_at_the_end() -> None:
     assert simulate(WORKLOADS["register"].final_generator(()), concurrency=3, answer=Store(1)) == []
-
-
-def test_reads_ask_for_linearizability() -> None:
-    assert WORKLOAD.to_request(Read("x")) == ReadKeys(("x",), Consistency.LINEARIZABLE)
 
 
 def judged(done: list[SimulatedCall]) -> Verdict:

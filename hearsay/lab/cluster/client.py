@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import structs
-
 from hearsay.histories.call import Call, Outcome
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
+from hearsay.lab.cluster.requests import outcome_of, request_of
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
 from hearsay.workloads.base import Workload
-from hearsay.workloads.client import outcome_of
 
 
 class SessionClient:
@@ -28,9 +26,7 @@ class SessionClient:
         return self._session.asked or ""
 
     async def call(self, call: Call) -> Outcome:
-        request = self._workload.to_request(call)
-        if isinstance(request, ReadKeys) and request.consistency is Consistency.LINEARIZABLE:
-            request = structs.replace(request, consistency=self._reads)
+        request = request_of(call, self._workload.name, self._reads)
         return outcome_of(call, await self._session.call(request))
 
     async def close(self) -> None:

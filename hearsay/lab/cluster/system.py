@@ -18,6 +18,7 @@ from hearsay.lab.cluster.certificates import make_security
 from hearsay.lab.cluster.client import SessionClient
 from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.machines import MachineFaults
+from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.runs.options import RunOptions
@@ -75,7 +76,7 @@ class LiveSystem(Proxied, MachineFaults):
         self._timeouts: Final = session_timeouts(options)
         self._workload: Final = workload
         self._reads: Final = Consistency(options.reads)
-        self._policy: Final = clients_of(options).policy
+        self._policy: Final = policy_of(clients_of(options))
         self._client_log: Final = ClientLog(directory.parent / "clients.jsonl")
         certificates, self._security = None, None
         if options.tls:

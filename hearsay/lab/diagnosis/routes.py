@@ -8,6 +8,7 @@ from types import MappingProxyType
 from hearsay.histories.cluster.trace import Answered, NodeEvent
 from hearsay.histories.history import History
 from hearsay.lab.cluster.client_log import Attempt
+from hearsay.lab.cluster.requests import request_of
 from hearsay.report.messages import Write
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
@@ -24,7 +25,7 @@ def writes_of(history: History, workload: Workload) -> dict[Write, int]:
     counts: dict[str, int] = {}
     writes: dict[Write, int] = {}
     for op in history.ops:
-        if isinstance(workload.to_request(op.call), Execute):
+        if isinstance(request_of(op.call, workload.name), Execute):
             client = f"p{op.process}"
             counts[client] = counts.get(client, 0) + 1
             writes[client, counts[client]] = op.index

@@ -9,8 +9,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeAlias, assert_never
 
-from msgspec import structs
-
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -31,6 +29,7 @@ from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
+from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.gossip_raft.core.client_session import (
@@ -38,13 +37,12 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     Ending,
     SessionTimeouts,
 )
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Timer
 from hearsay.workloads.base import Workload
-from hearsay.workloads.client import outcome_of
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
@@ -151,9 +149,7 @@ class SimulatedRun:
         client = self._clients.get(process)
         if client is None:
             return
-        request = self._workload.to_request(call)
-        if isinstance(request, ReadKeys) and request.consistency is Consistency.LINEARIZABLE:
-            request = structs.replace(request, consistency=self._reads)
+        request = request_of(call, self._workload.name, self._reads)
         client.call(request, partial(self._completed, process, call))
 
     def _completed(self, process: ProcessId, call: Call, ending: Ending) -> None:

@@ -21,6 +21,7 @@ from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
+from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.simulated.executor import SimulatedRun
 from hearsay.lab.simulated.promises import promises_of
 from hearsay.lab.simulated.traces import node_events
@@ -198,7 +199,7 @@ def simulate(
         schedule=plan.schedule,
         rng=stream("injection"),
         timeouts=session_timeouts(options),
-        policy=clients_of(options).policy,
+        policy=policy_of(clients_of(options)),
         reads=Consistency(options.reads),
     )
 

@@ -16,6 +16,7 @@ from hearsay.histories.op import Nanos, ProcessId
 from hearsay.histories.pairing import pair
 from hearsay.histories.strategies import calls
 from hearsay.lab.cluster.agreement import disagreement
+from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.simulated.run import CORRECT
 from hearsay.lab.simulated.traces import node_events
 from hearsay.nemesis.errors import NemesisError
@@ -29,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedCli
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.system_under_test.names import MS, NodeId
 from hearsay.workloads.catalogue import workload
-from hearsay.workloads.client import outcome_of
 from tests.system_under_test.gossip_raft.watched import done
 
 WORKERS: Final = 3
@@ -78,7 +78,7 @@ class ClusterMachine(RuleBasedStateMachine):
         def ended(ending: Ending) -> None:
             self._completed(worker, op, call, ending)
 
-        client.call(self.workload.to_request(call), ended)
+        client.call(request_of(call, self.workload.name), ended)
 
     def _suffer(self, fault: Fault, seed: int) -> None:
         self._step(f"{fault}")

@@ -29,6 +29,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
+from hearsay.lab.cluster.requests import UnsupportedCall, outcome_of, request_of
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -56,8 +57,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.workloads.catalogue import WORKLOADS, workload
-from hearsay.workloads.client import outcome_of, request_of
-from hearsay.workloads.errors import UnknownWorkload, UnsupportedCall
+from hearsay.workloads.errors import UnknownWorkload
 
 READ, WRITE, CAS = Read("x"), Write("x", 1), CompareAndSet("x", None, 2)
 TXN = Txn("", (Read("x"), Write("y", 1), Append("z", 2)))
@@ -145,7 +145,7 @@ MALFORMED: list[tuple[Call, Ending]] = [
 
 @pytest.mark.parametrize(("call", "request_"), REQUESTS)
 def test_each_call_has_its_request(call: Call, request_: Request) -> None:
-    assert request_of(call, Consistency.LINEARIZABLE) == request_
+    assert request_of(call, "register") == request_
 
 
 @pytest.mark.parametrize(("call", "ending", "outcome"), OUTCOMES)
@@ -157,7 +157,7 @@ def test_the_store_lets_one_put_win_each_version() -> None:
     machine = StateMachine(Rules())
 
     def put(value: int, version: int) -> Outcome:
-        request = request_of(Put("x", value, version), Consistency.LINEARIZABLE)
+        request = request_of(Put("x", value, version), "register")
         assert isinstance(request, Execute)
         answer = machine.apply(Entry(Term(1), LogIndex(1), None, request.commands))
         return outcome_of(PUT, CallAnswered(Results(answer.position, answer.results)))
@@ -174,12 +174,12 @@ def test_a_malformed_answer_is_indeterminate(call: Call, ending: Ending) -> None
 @pytest.mark.parametrize("value", [True, 1.0])
 def test_values_that_look_alike_are_not_stored(value: float) -> None:
     with pytest.raises(AssertionError, match="cannot store"):
-        request_of(Write("x", value), Consistency.LINEARIZABLE)
+        request_of(Write("x", value), "register")
 
 
 def test_call_that_the_store_cannot_do_is_refused_with_the_reason() -> None:
     with pytest.raises(UnsupportedCall, match="remove s 1"):
-        request_of(Remove("s", 1), Consistency.LINEARIZABLE)
+        request_of(Remove("s", 1), "register")
 
 
 def test_every_workload_has_the_name_it_is_found_by() -> None:

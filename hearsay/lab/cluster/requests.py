@@ -1,8 +1,7 @@
 """Translate the calls of histories into requests to the store, and its answers into outcomes.
 
-Only ``outcome_of`` turns an answer, a refusal or a timeout into an outcome. Workloads do not do
-this themselves, because recording a timeout as a failure would make checkers report false
-anomalies.
+Only ``outcome_of`` turns an answer, a refusal or a timeout into an outcome. It is the same for all
+workloads, because recording a timeout as a failure would make checkers report false anomalies.
 """
 
 from __future__ import annotations
@@ -10,6 +9,7 @@ from __future__ import annotations
 import json
 from typing import Any, Final, assert_never
 
+from hearsay.errors import BadInput
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -45,26 +45,71 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
     CallTimedOut,
+    ClientPolicy,
     Ending,
     Execute,
     Request,
+    Retries,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     LogEntries,
     ReadKeys,
+    ReadLog,
     Results,
     Values,
 )
-from hearsay.workloads.errors import UnsupportedCall
+from hearsay.workloads.client_options import ClientOptions, Contact
+from hearsay.workloads.transactional import SPOILT
+
+MAY_LAG: Final = frozenset({"broadcast", "kafka", "watch"})
+"""The workloads that allow stale reads, which every node therefore answers by itself."""
+
+ENTRIES_MAX: Final = 1_000_000
+"""The most entries that a read of the raw log asks for; nodes also limit their answers."""
 
 
-def request_of(call: Call, consistency: Consistency) -> Request:
-    """Translate ``call`` into a request to the store; ``consistency`` applies to reads.
+class UnsupportedCall(BadInput):
+    """The built-in cluster has no command that implements the given call."""
+
+    def __init__(self, call: Call) -> None:
+        super().__init__(f"the key-value store has no command for {describe_call(call)!r}")
+
+
+def policy_of(clients: ClientOptions) -> ClientPolicy:
+    """Return how the sessions of such clients choose nodes and repeat requests."""
+    return ClientPolicy(
+        retries=Retries(clients.retries.value),
+        roams=clients.clients is Contact.ROAMING,
+        follows=clients.clients is Contact.LEADER,
+    )
+
+
+def request_of(call: Call, workload: str, reads: Consistency = Consistency.LINEARIZABLE) -> Request:
+    """Translate a call of the workload named ``workload`` into a request to the store.
+
+    ``reads`` is the consistency of reads, unless the workload allows stale ones anyway.
 
     Raises:
-        UnsupportedCall: There is no standard translation; the workload must supply its own.
+        UnsupportedCall: The store has no command for the call.
     """
+    if workload == "log":
+        return _raw_request(call)
+    return _request(call, Consistency.LOCAL if workload in MAY_LAG else reads)
+
+
+def _raw_request(call: Call) -> Request:
+    match call:
+        case Read():
+            return ReadLog(core.LogIndex(1), ENTRIES_MAX)
+        case Txn(micro=micro):
+            elements = [step.element for step in micro if isinstance(step, Append)]
+            return Execute(tuple(core.Raw(json_of_entry(element)) for element in elements))
+        case _:
+            raise UnsupportedCall(call)
+
+
+def _request(call: Call, consistency: Consistency) -> Request:
     match call:
         case Read(key=key):
             return ReadKeys((key,), consistency)
@@ -110,6 +155,9 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
             return (core.Get(key),)
         case Write(key=key, value=value):
             return (core.Put(key, _stored(value)),)
+        case Append(key=key, element=element) if key == SPOILT:
+            # The put makes the key a number, so the append and its transaction are refused.
+            return core.Put(key, 0), core.Append(key, _stored(element))
         case Append(key=key, element=element):
             return (core.Append(key, _stored(element)),)
         case Send(key=key, element=element):
