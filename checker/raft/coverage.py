@@ -82,25 +82,16 @@ def visited_states(
 
     Cost: O(n) in the number of events, each change O(number of nodes).
     """
-    return frozenset(state for _, state in states_over_time(traces, events))
-
-
-def states_over_time(
-    traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
-) -> Iterator[tuple[int, int]]:
-    """Yield (time in nanoseconds, abstract state) over the run.
-
-    The function ``visited_states`` documents what an abstract state consists of.
-    """
     cluster = _Cluster(sorted(traces))
     now = -1
+    states: set[int] = set()
     for time, node, event in _merged(traces, events):
         if time != now:
             # All events of one instant are one step: the states between them lasted no time.
-            yield now, cluster.state()
+            states.add(cluster.state())
             now = time
         cluster.take(node, event)
-    yield now, cluster.state()
+    return frozenset({*states, cluster.state()})
 
 
 def _merged(

@@ -164,8 +164,7 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 ExploreOption = Annotated[
     str,
     typer.Option(
-        help="Strategy that chooses the runs: random; coverage (varies earlier runs that reached "
-        "new states); pct (random priorities of messages).",
+        help="Strategy that chooses the runs: random; pct (random priorities of messages).",
         autocompletion=one_of("lab.exploration.explorers:EXPLORERS"),
     ),
 ]

@@ -1,10 +1,7 @@
 from __future__ import annotations
 
-import random
-
 import pytest
 from hypothesis import given
-from hypothesis import strategies as st
 
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import (
@@ -22,10 +19,9 @@ from hearsay.nemesis.fault import (
     SlowLinks,
     kind_of,
 )
-from hearsay.nemesis.mutation import mutate
 from hearsay.nemesis.schedule import Schedule, Timed, arrange, decode, encode
 from hearsay.nemesis.strategies import schedules
-from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
+from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from hearsay.system_under_test.names import Nanos, NodeId
 from tests.nemesis.fake_system import node_names
 
@@ -61,33 +57,6 @@ def test_a_schedule_of_every_fault_survives_json() -> None:
 def test_any_schedule_survives_json_and_prints_a_line_a_step(schedule: Schedule) -> None:
     assert decode(encode(schedule)) == schedule
     assert len(schedule.describe().splitlines()) == len(schedule.steps)
-
-
-@given(
-    schedules(node_names(5), 60_000_000_000),
-    schedules(node_names(5), 50_000_000_000),
-    st.randoms(use_true_random=False),
-)
-def test_a_mutated_schedule_heals_when_it_did(
-    schedule: Schedule, other: Schedule, rng: random.Random
-) -> None:
-    mutated = mutate(rng, schedule, other, node_names(5))
-    assert mutated.steps[-1] == schedule.steps[-1]
-
-
-def test_mutations_move_drop_repeat_resize_retarget_and_take_over() -> None:
-    schedule, other = schedule_of(Kill(Leader()), Bridge()), schedule_of(Pause(All()))
-    mutants = [mutate(random.Random(n), schedule, other, node_names(3)) for n in range(300)]
-    kinds = {tuple(kind_of(step.fault) for step in mutant.steps[:-1]) for mutant in mutants}
-    assert {("kill",), ("bridge",), ("kill", "bridge"), ("kill", "pause", "bridge")} <= kinds
-    assert any(isinstance(kill_of(mutant), Named) for mutant in mutants)
-    assert len({mutant.steps[0].at_ns for mutant in mutants}) > 3
-    assert mutants == [mutate(random.Random(n), schedule, other, node_names(3)) for n in range(300)]
-
-
-def kill_of(schedule: Schedule) -> Target | None:
-    first = schedule.steps[0].fault
-    return first.target if isinstance(first, Kill) else None
 
 
 def test_a_schedule_prints_one_line_a_step() -> None:

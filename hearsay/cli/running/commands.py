@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from hearsay.cli.completion import complete_bug, one_of
+from hearsay.cli.completion import complete_bug
 from hearsay.cli.options import (
     EPILOG,
     STORE,
@@ -30,15 +30,6 @@ def run(
     repeat: Annotated[
         int, typer.Option(help="Number of runs to make, each with another seed.")
     ] = 1,
-    explore: Annotated[
-        str,
-        typer.Option(
-            help="Strategy that chooses the seeds for --repeat: random (consecutive seeds);"
-            " coverage (prefers untried kinds of faults, and kinds that have led to rare"
-            " states).",
-            autocompletion=one_of("lab.exploration.live_explorers:LIVE_EXPLORERS"),
-        ),
-    ] = "random",
     stop_on_violation: Annotated[
         bool,
         typer.Option("--stop-on-violation", help="Stop the run at the first certain violation."),
@@ -68,7 +59,6 @@ def run(
         store,
         tuple(sys.argv[1:]),
         repeat=repeat,
-        explore=explore,
         stop_on_violation=stop_on_violation,
         quiet=quiet,
         as_json=json,

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from msgspec.structs import replace
 from rich.console import Console
 
 from hearsay.checker.base import Budget
@@ -24,7 +25,6 @@ from hearsay.driver.planning import live_options, plan_faults
 from hearsay.exit_codes import ExitCode, worst
 from hearsay.judging.analysis import analyze
 from hearsay.lab.cli.planted_bug import list_bugs
-from hearsay.lab.exploration.live_explorers import LiveExplorer, live_explorer
 from hearsay.live.run import run_live
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
@@ -44,16 +44,14 @@ def make_runs(
     arguments: tuple[str, ...],
     *,
     repeat: int = 1,
-    explore: str = "random",
     stop_on_violation: bool = False,
     quiet: bool = False,
     as_json: bool = False,
     open_report: bool = False,
 ) -> ExitCode:
-    """Make ``repeat`` runs, and return the worst exit code of all.
+    """Make ``repeat`` runs with consecutive seeds, and return the worst exit code of all.
 
     Args:
-        explore: The name of the explorer that chooses their seeds.
         quiet: If true, print only results.
         as_json: If true, print the results as JSON, and everything else to standard error.
         open_report: If true, open the last report in a browser.
@@ -66,12 +64,11 @@ def make_runs(
         return list_bugs(console)
     given = read_options(with_defaults(typed))
     first = live_options(given.pop("seed", fresh_seed()), given)
-    explorer = live_explorer(explore, first)
     codes: list[ExitCode] = []
     report: Path | None = None
     try:
-        for _ in range(repeat):
-            options = explorer.next_run()
+        for number in range(repeat):
+            options = replace(first, seed=first.seed + number)
             made = run_one(
                 options,
                 plan_faults(options),
@@ -80,7 +77,6 @@ def make_runs(
                 console,
                 stop_on_violation=stop_on_violation,
                 quiet=quiet,
-                explorer=explorer,
             )
             codes.append(made.code)
             report = made.run.report
@@ -132,12 +128,10 @@ def run_one(
     *,
     stop_on_violation: bool = False,
     quiet: bool = False,
-    explorer: LiveExplorer | None = None,
 ) -> MadeRun:
     """Make and judge one live run with the faults of ``schedule``.
 
-    If ``quiet``, print only the result.  ``explorer``, if given, is shown the finished run, so that
-    it can choose the next seed.
+    If ``quiet``, print only the result.
     """
     system, options = prepare(options, schedule)
     clock, meanwhile = RunClock(), Terminal(quiet=True) if quiet else console
@@ -162,8 +156,6 @@ def run_one(
         is_doubtful = isinstance(analysis.verdict, Inconclusive) and incomplete is None
         has_failed = isinstance(analysis.verdict, Invalid) or is_doubtful
         code = conclude(store, run, analysis, console)
-        if explorer is not None:
-            explorer.learn(analysis.traces, analysis.events, analysis.history.faults)
     except KeyboardInterrupt:
         if not run.verdict.exists():
             said = f"The run is stored, but not judged; to judge it: hearsay check {run.path}"

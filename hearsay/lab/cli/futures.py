@@ -13,8 +13,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, worst
 from hearsay.histories.journal import read_journal
-from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, judge, show
-from hearsay.lab.exploration.explorers import Trial
+from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, Trial, judge, show
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -42,9 +42,9 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.planted_bug import unseen
-from hearsay.lab.exploration.explorers import Trial, explore, explorer_of
+from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import simulate
+from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
 from hearsay.run_and_judge import run_and_judge_simulated
@@ -57,6 +57,14 @@ from hearsay.workers import Pool
 CHECK_SECONDS: Final = 60.0
 ANNOUNCED_FROM: Final = 1_000
 """If there are at least this many seeds, progress is printed even to a file or a pipe."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """A plan to run, and the seed by which it is reported."""
+
+    seed: int
+    plan: Plan
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,17 +86,9 @@ class SimulateOptions:
             raise BadInput(f"--seeds: {error}") from error
 
     def command(self, seed: int) -> str:
-        """Return the command that repeats exactly the run of ``seed``.
-
-        ``--explore coverage`` makes the plan of a seed depend on all runs before it. The command
-        then repeats the earlier seeds, too.
-        """
-        learns = explorer_of(self.explore).generation is not None
-        first = self.range()[0] if learns else seed
-        words = ["hearsay", "simulate", "--seeds", f"{first}..{seed}", *as_arguments(self.given)]
+        """Return the command that repeats exactly the run of ``seed``."""
+        words = ["hearsay", "simulate", "--seeds", f"{seed}..{seed}", *as_arguments(self.given)]
         words += ["--explore", self.explore] if self.explore != "random" else []
-        # Failures of earlier seeds must not end the search before ``seed``.
-        words += ["--failures", str(seed - first + 1)] if learns else []
         return shlex.join(words)
 
 
@@ -169,24 +169,17 @@ class SeedTotals:
 def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) -> ExitCode:
     """Run and judge every seed, and return the worst exit code of all."""
     console = Terminal()
-    seeds, explorer_kind = chosen.range(), explorer_of(chosen.explore)
+    seeds, explorer = chosen.range(), explorer_of(chosen.explore)
     draw_plan(seeds[0], chosen.given)  # Reports impossible options before anything runs.
     jobs = min(chosen.jobs or cores(), len(seeds))
     if remark := remark_on_one_seed(chosen.seeds):
         console.print(remark)
     clock, tally = RunClock(), SeedTotals()
-    explorer = explorer_kind(partial(draw_plan, given=chosen.given))
+    trials = (Trial(seed, explorer(draw_plan(seed, chosen.given))) for seed in seeds)
     with interrupted_once():
         with Pool(partial(_judge, chosen, store, arguments), jobs) as pool:
-
-            def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, JudgedSeed]]:
-                """Run each seed's plan in a worker process, until ``failures_max`` have failed.
-
-                Runs under way are still finished, so that none is left half written.
-                """
-                return pool.spread(takewhile(lambda _: tally.failing < chosen.failures_max, trials))
-
-            results = explore(explorer, seeds, run, lambda judged: judged.states)
+            # Runs under way are still finished, so that none is left half written.
+            results = pool.spread(takewhile(lambda _: tally.failing < chosen.failures_max, trials))
             interrupted = show(console, results, len(seeds), tally)
         _say_tally(console, tally, clock)
         warn_if_large(store, console)

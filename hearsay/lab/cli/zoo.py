@@ -30,7 +30,7 @@ from hearsay.lab.exploration.bug_hunt import (
     rows_of,
 )
 from hearsay.lab.exploration.directed import judge_schedule
-from hearsay.lab.exploration.explorers import PrioritySearch, explorer_of
+from hearsay.lab.exploration.explorers import as_drawn, explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
     read_steps,
@@ -77,7 +77,7 @@ class ZooOptions:
         for bug in self.bugs:
             if bug not in CATALOGUE and bug != CORRECT:
                 raise BadInput(not_a_bug(bug, CATALOGUE))
-        if explorer_of(self.explore) is PrioritySearch and self.live:
+        if explorer_of(self.explore) is not as_drawn and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
 
@@ -91,7 +91,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     console = Terminal(soft_wrap=False)
     bugs = chosen.bugs or (*CATALOGUE, CORRECT)
     if chosen.live:
-        live, code = hunt_live(bugs, chosen.hunts, store, console, chosen.explore)
+        live, code = hunt_live(bugs, chosen.hunts, store, console)
         if chosen.json is not None:
             _write(chosen.json, live)
         return code

@@ -16,7 +16,6 @@ from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.lab.exploration.bug_hunt import CORRECT, anomalies
 from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
-from hearsay.lab.exploration.live_explorers import LiveExplorer, live_explorer
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import read_verdicts
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -35,7 +34,7 @@ class LiveRow:
 
 
 def hunt_live(
-    bugs: Sequence[str], runs_max: int, store: Path, console: Console, explore: str = "random"
+    bugs: Sequence[str], runs_max: int, store: Path, console: Console
 ) -> tuple[list[LiveRow], ExitCode]:
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
@@ -45,7 +44,7 @@ def hunt_live(
     """
     rows: list[LiveRow] = []
     for bug in bugs:
-        rows.append(row := _hunted(bug, runs_max, store, explore))
+        rows.append(row := _hunted(bug, runs_max, store))
         console.print(f"{bug}: {_said(row)}")
     console.print(_table(rows))
     correct = any(row.found for row in rows if row.bug == CORRECT)
@@ -60,22 +59,15 @@ def hunt_live(
     return rows, ExitCode.INVALID if correct or missed else ExitCode.VALID
 
 
-def _hunted(bug: str, runs_max: int, store: Path, explore: str) -> LiveRow:
+def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
     mutant = CATALOGUE.get(bug)
     why_not = None if mutant is None else why_not_live(mutant)
     if why_not is not None:
         return LiveRow(bug=bug, why_not=why_not)
-    return hunt_with(
-        live_explorer(explore, options_of_live_run(mutant, 0, RUN_SECONDS)), bug, runs_max, store
-    )
-
-
-def hunt_with(explorer: LiveExplorer, bug: str, runs_max: int, store: Path) -> LiveRow:
-    """Make the live runs that ``explorer`` chooses, at most ``runs_max``, until one fails."""
     runs, arguments, quiet = RunStore(store), ("zoo", "--live"), Terminal(quiet=True)
     for number in range(1, runs_max + 1):
-        options = explorer.next_run()
-        made = run_one(options, plan_faults(options), runs, arguments, quiet, explorer=explorer)
+        options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
+        made = run_one(options, plan_faults(options), runs, arguments, quiet)
         if made.is_cut_short:
             raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
         if found := anomalies(read_verdicts(made.run.verdict)):

@@ -6,7 +6,7 @@ suspected such a bug. The fourth is drawn without that knowledge.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from operator import itemgetter
 from statistics import median
@@ -14,10 +14,10 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Verdict, by_time
-from hearsay.lab.exploration.explorers import Explorer, RandomSearch, Trial, explore
+from hearsay.lab.exploration.explorers import Explorer, as_drawn
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
-from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
@@ -121,7 +121,7 @@ def hunt(
     spent: Callable[[], float],
     judging: Callable[[], Budget],
     *,
-    explorer: type[Explorer] = RandomSearch,
+    explorer: Explorer = as_drawn,
 ) -> Hunt:
     """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
 
@@ -136,9 +136,8 @@ def hunt(
     found: tuple[str, ...] = ()
     false_alarms = 0
     plan: Plan | None = None
-    search = explorer(lambda seed: plan_of(seed, mutant, guided=seed % 4 != 1))
-    seeds = range(first, first + budget.runs_max)
-    for _, simulated in explore(search, seeds, _in_turn, Simulated.states):
+    for seed in range(first, first + budget.runs_max):
+        simulated = simulate(explorer(plan_of(seed, mutant, guided=seed % 4 != 1)))
         found = anomalies(simulated.verdicts(judging()))
         virtual_ns += simulated.time
         runs += 1
@@ -161,10 +160,6 @@ def hunt(
 
 def _accuses_correct(plan: Plan, judging: Budget) -> bool:
     return bool(anomalies(simulate(plan, NO_MUTANT).verdicts(judging)))
-
-
-def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
-    return ((trial, simulate(trial.plan)) for trial in trials)
 
 
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:

@@ -16,8 +16,7 @@ from rich.console import Console
 from hearsay.cli.words import SCREEN_ROWS
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
-from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
-from hearsay.lab.exploration.explorers import Trial
+from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, Trial, remark_on_one_seed, show
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.runs.store import RunStore
 from tests.hearsay.cli.hearsay import command, hearsay

@@ -27,7 +27,7 @@ def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Pat
 @pytest.mark.parametrize(
     ("typed", "problem"),
     [
-        (("--explore", "luck"), "--explore: 'luck' is not one of random, coverage, pct"),
+        (("--explore", "luck"), "--explore: 'luck' is not one of random, pct"),
         (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
     ],
 )
