@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     )
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
+    from hearsay.histories.values import freeze
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
     from hearsay.systems.interface.steps import Step, in_steps
@@ -89,6 +90,7 @@ __all__ = [
     "Write",
     "check",
     "find_program",
+    "freeze",
     "in_steps",
 ]
 
@@ -101,6 +103,7 @@ _ELSEWHERE: Final = {
     "Step": "systems.interface.steps",
     "System": "systems.interface.system",
     "find_program": "systems.interface.programs",
+    "freeze": "histories.values",
     "in_steps": "systems.interface.steps",
     "check": "testing",
     "History": "histories.history",

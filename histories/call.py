@@ -1,13 +1,16 @@
 """The calls that clients make, and their outcomes.
 
-Workloads choose calls, models judge them and reports print them, all in this vocabulary.  The set
-of calls is deliberately not extensible from outside: a new call is a new class here, and
-``assert_never`` lets the type checker find every place that must handle it.
+Workloads choose calls, models judge them and reports print them, all in this vocabulary.  The stock
+calls are structs, which are quick to build and to decode; users' calls are dataclasses.
 """
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias, assert_never
+import dataclasses
+import re
+from collections.abc import Mapping
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from msgspec import Struct
 
@@ -21,20 +24,77 @@ Both calls otherwise answer with scalars, so no real answer equals it.
 """
 
 
-class Read(Struct, frozen=True, gc=False, tag_field="f", tag="read"):
+class _NoKey:
+    """The ``key`` of a call without such a field: the empty text."""
+
+    def __get__(self, call: object, kind: type) -> str:
+        if call is None:  # Else ``dataclass`` would take "" for the default of a field ``key``.
+            raise AttributeError("key")
+        return ""
+
+
+class Call:
+    """The base class of all calls: what a client is asked to do.
+
+    Your own call is a frozen dataclass that inherits from it, with any fields or none::
+
+        @dataclass(frozen=True)
+        class Rename(Call):
+            old: str
+            new: str
+
+    Hearsay shows it as ``rename a b``; ``ListNames()`` is ``list-names``.  A field holds ``None``,
+    a bool, a number, a text, bytes, or a list, set or dict of these, and so does an answer.  Your
+    client, model and checkers get them frozen: a list as a tuple, a set as a frozenset, a dict as
+    a dict that cannot change.  ``1``, ``1.0`` and ``True`` are three different values.
+
+    A client answers with ``Ok((answer,))``, or with ``Ok()`` if there is nothing to say.  A history
+    is valid only if some answer shows something: it is not ``None``, ``False`` or empty.
+
+    A field named ``key`` says which object the call is about: reports group by it, and a model with
+    ``independent_keys`` is checked key by key.
+    """
+
+    __slots__ = ()
+
+    if TYPE_CHECKING:
+
+        @property
+        def key(self) -> Any: ...
+
+    else:
+        key = _NoKey()
+
+
+class StoredCall(Struct, Call, frozen=True):
+    """A user's call as a file holds it: its function, such as "rename", and its fields by name.
+
+    It can be shown and exported without the user's code; see ``user_calls.restore_calls``.
+    """
+
+    f: str
+    fields: Mapping[str, Value]
+
+    @property
+    def key(self) -> Value:
+        """Return the field ``key``, or "" if there is none."""
+        return self.fields.get("key", "")
+
+
+class Read(Struct, Call, frozen=True, gc=False, tag_field="f", tag="read"):
     """A call that returns the value of ``key``; ``None`` means that the key is absent."""
 
     key: str
 
 
-class Write(Struct, frozen=True, gc=False, tag_field="f", tag="write"):
+class Write(Struct, Call, frozen=True, gc=False, tag_field="f", tag="write"):
     """A call that sets ``key`` to ``value``, whatever it held.  It returns no value."""
 
     key: str
     value: Scalar
 
 
-class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
+class CompareAndSet(Struct, Call, frozen=True, gc=False, tag_field="f", tag="cas"):
     """A call that sets ``key`` to ``replacement`` if it holds ``expected``.
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
@@ -47,7 +107,7 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
     replacement: Scalar
 
 
-class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
+class Put(Struct, Call, frozen=True, gc=False, tag_field="f", tag="put"):
     """A call that sets ``key`` to ``value`` if the key's current version is ``version``.
 
     A successful put increments the version; an absent key has version 0. A ``Read`` of such a key
@@ -63,14 +123,14 @@ class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
     version: int
 
 
-class Append(Struct, frozen=True, gc=False, tag_field="f", tag="append"):
+class Append(Struct, Call, frozen=True, gc=False, tag_field="f", tag="append"):
     """A call that appends ``element`` to the list at ``key``.  A ``Read`` gets the whole list."""
 
     key: str
     element: Scalar
 
 
-class Add(Struct, frozen=True, gc=False, tag_field="f", tag="add"):
+class Add(Struct, Call, frozen=True, gc=False, tag_field="f", tag="add"):
     """A call that adds ``element`` to the set at ``key``.
 
     A ``Read`` returns all elements, in any order.
@@ -80,7 +140,7 @@ class Add(Struct, frozen=True, gc=False, tag_field="f", tag="add"):
     element: Scalar
 
 
-class Remove(Struct, frozen=True, gc=False, tag_field="f", tag="remove"):
+class Remove(Struct, Call, frozen=True, gc=False, tag_field="f", tag="remove"):
     """A call that takes ``element`` out of the set at ``key`` and returns whether it was there.
 
     If the client did not learn that, the answer is ``UNTOLD``.
@@ -90,21 +150,21 @@ class Remove(Struct, frozen=True, gc=False, tag_field="f", tag="remove"):
     element: Scalar
 
 
-class Contains(Struct, frozen=True, gc=False, tag_field="f", tag="contains"):
+class Contains(Struct, Call, frozen=True, gc=False, tag_field="f", tag="contains"):
     """A call that returns whether ``element`` is in the set at ``key``."""
 
     key: str
     element: Scalar
 
 
-class Enqueue(Struct, frozen=True, gc=False, tag_field="f", tag="enqueue"):
+class Enqueue(Struct, Call, frozen=True, gc=False, tag_field="f", tag="enqueue"):
     """A call that puts ``element`` into the queue, stack or heap at ``key``."""
 
     key: str
     element: Scalar
 
 
-class Dequeue(Struct, frozen=True, gc=False, tag_field="f", tag="dequeue"):
+class Dequeue(Struct, Call, frozen=True, gc=False, tag_field="f", tag="dequeue"):
     """A call that takes one element out of the queue, stack or heap at ``key``.
 
     The model says which element.  The call returns it, or no value if the object was empty.
@@ -113,14 +173,14 @@ class Dequeue(Struct, frozen=True, gc=False, tag_field="f", tag="dequeue"):
     key: str
 
 
-class Increment(Struct, frozen=True, gc=False, tag_field="f", tag="increment"):
+class Increment(Struct, Call, frozen=True, gc=False, tag_field="f", tag="increment"):
     """A call that adds ``by`` to the counter at ``key``.  It may return the new total."""
 
     key: str
     by: int
 
 
-class Acquire(Struct, frozen=True, gc=False, tag_field="f", tag="acquire"):
+class Acquire(Struct, Call, frozen=True, gc=False, tag_field="f", tag="acquire"):
     """A call by which ``owner`` takes the lock at ``key``, or some of a semaphore's permits.
 
     It returns no value, or one fencing token.
@@ -131,7 +191,7 @@ class Acquire(Struct, frozen=True, gc=False, tag_field="f", tag="acquire"):
     permits: int = 1
 
 
-class Release(Struct, frozen=True, gc=False, tag_field="f", tag="release"):
+class Release(Struct, Call, frozen=True, gc=False, tag_field="f", tag="release"):
     """A call that gives back ``permits`` that ``owner`` acquired."""
 
     key: str
@@ -139,13 +199,13 @@ class Release(Struct, frozen=True, gc=False, tag_field="f", tag="release"):
     permits: int = 1
 
 
-class GenerateId(Struct, frozen=True, gc=False, tag_field="f", tag="generate-id"):
+class GenerateId(Struct, Call, frozen=True, gc=False, tag_field="f", tag="generate-id"):
     """A call that returns an identifier that no other call ever gets."""
 
     key: str
 
 
-class Transfer(Struct, frozen=True, gc=False, tag_field="f", tag="transfer"):
+class Transfer(Struct, Call, frozen=True, gc=False, tag_field="f", tag="transfer"):
     """A call that moves ``amount`` between two accounts of the bank ``key``, or fails."""
 
     key: str
@@ -154,7 +214,7 @@ class Transfer(Struct, frozen=True, gc=False, tag_field="f", tag="transfer"):
     amount: int
 
 
-class Send(Struct, frozen=True, gc=False, tag_field="f", tag="send"):
+class Send(Struct, Call, frozen=True, gc=False, tag_field="f", tag="send"):
     """A step of a transaction that adds ``element`` to the end of the log ``key``.
 
     It returns the offset of the element, or ``None`` if the client was not told.
@@ -164,7 +224,7 @@ class Send(Struct, frozen=True, gc=False, tag_field="f", tag="send"):
     element: Scalar
 
 
-class Poll(Struct, frozen=True, gc=False, tag_field="f", tag="poll"):
+class Poll(Struct, Call, frozen=True, gc=False, tag_field="f", tag="poll"):
     """A step of a transaction that reads the log at ``key``, from offset ``start`` on.
 
     If ``start`` is ``None``, the poll may begin at any offset.  It returns one flat tuple: an
@@ -179,7 +239,7 @@ Micro: TypeAlias = Read | Write | Append | Send | Poll
 """One step of a transaction.  Each step names its own key."""
 
 
-class Txn(Struct, frozen=True, gc=False, tag_field="f", tag="txn"):
+class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 
     ``micro`` lists the steps, such as "read x, write y". The call returns one value for each
@@ -190,7 +250,7 @@ class Txn(Struct, frozen=True, gc=False, tag_field="f", tag="txn"):
     micro: tuple[Micro, ...]
 
 
-Call: TypeAlias = (
+StockCall: TypeAlias = (
     Read
     | Write
     | CompareAndSet
@@ -209,6 +269,9 @@ Call: TypeAlias = (
     | Txn
 )
 
+VALUE_FIELDS: Final = frozenset({"value", "expected", "replacement", "element", "owner"})
+"""The fields of stock calls that may hold any value."""
+
 
 def answers_with(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
@@ -222,7 +285,7 @@ def answers_with(call: Call, count: int) -> bool:
         case Dequeue() | Increment() | Acquire() | Put():
             return count <= 1
         case _:
-            assert_never(call)
+            return True
 
 
 _ANSWERED: Final = frozenset({Read, Send, Poll})
@@ -233,13 +296,14 @@ def observes(call: Call, outcome: Outcome) -> bool:
 
     The verdict *valid* needs observations.  A read, by itself or within a transaction, is an
     observation if it saw a value.  Nil and empty collections do not count, because a client that
-    reads the wrong object gets them too.  An acknowledged write observes nothing.
+    reads the wrong object gets them too.  An acknowledged write observes nothing.  A user's call
+    counts like ``Contains``: false is what the wrong object would answer.
     """
     if not isinstance(outcome, Ok):
         return False
     match call:
         case Read() | Dequeue() | Increment() | GenerateId() | Txn():
-            return any(value not in NOTHING for value in outcome.values)
+            return any(map(_shows, outcome.values))
         case Contains() | Remove():
             return any(v is not False and v not in (*NOTHING, UNTOLD) for v in outcome.values)
         case CompareAndSet() | Acquire():
@@ -249,7 +313,12 @@ def observes(call: Call, outcome: Outcome) -> bool:
         case Write() | Append() | Add() | Enqueue() | Release() | Transfer():
             return False
         case _:
-            assert_never(call)
+            return any(value is not False and _shows(value) for value in outcome.values)
+
+
+def _shows(value: Value) -> bool:
+    """Return whether ``value`` is neither nil nor empty."""
+    return bool(value) or value == 0
 
 
 NOTHING: Final[tuple[Value, ...]] = (None, (), "")
@@ -258,7 +327,24 @@ NOTHING: Final[tuple[Value, ...]] = (None, (), "")
 
 def function_of(call: Call | Micro) -> str:
     """Return the function of a call, as a journal names it: "read", "write" ..."""
-    return str(call.__struct_config__.tag)
+    return call.f if isinstance(call, StoredCall) else function_name(type(call))
+
+
+@cache
+def function_name(kind: type[Call]) -> str:
+    """Return the function of a class of calls: "list-names" for ``ListNames``."""
+    if issubclass(kind, Struct):
+        return str(kind.__struct_config__.tag)
+    return re.sub(r"(?<=[a-z\d])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "-", kind.__name__).lower()
+
+
+def fields_of(call: Any) -> Mapping[str, Any]:
+    """Return the fields of any call by name, in the order of their declaration."""
+    if isinstance(call, StoredCall):
+        return call.fields
+    if isinstance(call, Struct):
+        return {name: getattr(call, name) for name in call.__struct_fields__}
+    return {field.name: getattr(call, field.name) for field in dataclasses.fields(call)}
 
 
 def functions_of(call: Call) -> tuple[str, ...]:

@@ -44,6 +44,10 @@ class MalformedHistory(HistoryError, ValueError):
         self.op = op
 
 
+class NotAValue(HistoryError, TypeError):
+    """A call or a value of the user's cannot be recorded."""
+
+
 class UnreadableHistory(HistoryError):
     """A file cannot be opened or read: wrong path, no permission, bad disk."""
 

@@ -1,4 +1,4 @@
-"""Equality of values as clients see it.
+"""The values in calls and answers: how they are made hashable, and when two are the same.
 
 Python says ``True == 1 == 1.0``, but a register that was given ``1`` and answers ``True`` is
 broken.
@@ -6,15 +6,102 @@ broken.
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+import math
+from collections.abc import Hashable, Mapping, Set
+from typing import Any, Final, NoReturn
 
 from hearsay.histories.call import Value
+from hearsay.histories.errors import NotAValue
+
+_ATOMS: Final = frozenset({int, str, bool, bytes, type(None)})
+_DEPTH_MAX: Final = 64
 
 
-def identity(value: Value) -> Hashable:
-    """Return a key that two values share exactly when they are equal and of the same type."""
+class FrozenDict(dict[Value, Value]):
+    """A dict that cannot change, and so can be hashed.  ``freeze`` makes it.
+
+    It equals the dict that it was made from, and ``json.dumps`` takes it.
+    """
+
+    __slots__ = ()
+
+    def __hash__(self) -> int:  # type: ignore[override]  # A dict has none.
+        return hash(frozenset(self.items()))
+
+    def __eq__(self, other: object) -> bool:
+        try:
+            return isinstance(other, Mapping) and dict.__eq__(self, freeze(other))
+        except NotAValue:
+            return False
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return FrozenDict, (dict(self),)
+
+    def _refuse(self, *_: object, **__: object) -> NoReturn:
+        raise TypeError("a dict in a call, an answer or a state cannot change: copy it with dict()")
+
+    __setitem__ = __delitem__ = __ior__ = _refuse
+    clear = pop = popitem = setdefault = update = _refuse
+
+
+def freeze(value: object) -> Any:
+    """Return ``value`` as it is recorded: immutable and hashable, at every depth.
+
+    A value is ``None``, a bool, a number, a text, bytes, or a list, set or dict of values.  Lists
+    become tuples, sets become frozensets, and dicts become dicts that cannot change.  Hearsay does
+    this to the fields of every call and to every answer.
+
+    Raises:
+        TypeError: Some part of ``value`` is none of these, or is NaN, which equals nothing.
+    """
+    return _freeze(value, _DEPTH_MAX)
+
+
+def _freeze(value: Any, depth: int) -> Any:
+    if type(value) in _ATOMS:
+        return value
+    if not depth:
+        raise NotAValue(f"a value must not be nested more than {_DEPTH_MAX} deep")
+    depth -= 1
+    match value:
+        case tuple() | list():
+            if _ATOMS.issuperset(map(type, value)):
+                return tuple(value)
+            return tuple(_freeze(part, depth) for part in value)
+        case float() if not math.isnan(value):
+            return float(value)
+        case int():
+            return int(value)
+        case str():
+            return str.__str__(value)  # For a member of an enum, ``str`` may give its name.
+        case bytes() | bytearray() | memoryview():
+            return bytes(value)
+        case Mapping():
+            return FrozenDict((_freeze(k, depth), _freeze(v, depth)) for k, v in value.items())
+        case Set():
+            return frozenset(_freeze(part, depth) for part in value)
+        case _ if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
+            return _freeze(value.tolist(), depth)
+        case _:
+            raise NotAValue(
+                f"{value!r:.60} cannot be recorded: use None, a bool, a number, a text, bytes,"
+                " or a list, set or dict of these"
+            )
+
+
+def identity(value: object) -> Hashable:
+    """Return a key that two frozen values share exactly when they are equal and of one type."""
     if isinstance(value, tuple):
         return tuple(identity(part) for part in value)
+    if type(value) in _ATOMS:
+        return type(value), value
+    if isinstance(value, frozenset):
+        return frozenset, frozenset(map(identity, value))
+    if isinstance(value, dict):
+        return dict, frozenset(map(identity, value.items()))
     return type(value), value
 
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import UNSET, Struct, UnsetType
 
-from hearsay.histories.call import Call, Outcome
+from hearsay.histories.call import Call, Outcome, StockCall
 from hearsay.histories.op import Nanos, ProcessId
 
 SCHEMA_VERSION: Final = 1
@@ -38,7 +38,10 @@ class Invoked(Struct, frozen=True, kw_only=True, tag_field="event", tag="invoked
     time: Nanos
     op: int
     process: ProcessId
-    call: Call
+    if TYPE_CHECKING:
+        call: Call
+    else:  # What msgspec decodes by itself; ``journal`` reads users' calls.
+        call: StockCall
 
 
 class Completed(

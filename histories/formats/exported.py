@@ -20,7 +20,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from hearsay.histories.call import Call, Outcome, Transfer, Txn
+from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.codecs.base import in_edn, in_words
@@ -168,7 +168,9 @@ def _readings(
 ) -> Iterable[Exchange | LeftOut]:
     if answered is None or exact is None:
         return codec.read(asked, answered)
-    checksum, call, outcome = _decoded(exact, tuple[int, Call, Outcome], answered.number, _OURS)
+    checksum, call, outcome = _decoded(
+        exact, tuple[int, StockCall, Outcome], answered.number, _OURS
+    )
     if checksum != _checksum(asked, answered):
         return *codec.read(asked, answered), _EDITED
     return (Exchange(call, outcome),)
