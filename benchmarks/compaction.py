@@ -38,12 +38,12 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     NodeProcess,
     NodeSpec,
-    ReservedPort,
     Started,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 CLUSTER: Final = "compaction"
 KEYS: Final = 500

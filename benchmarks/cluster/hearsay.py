@@ -12,14 +12,11 @@ import grpc.aio
 
 from benchmarks.measure import Limit, Round, closed_loop, now_ns
 from hearsay.protos.generated import gossip_raft_pb2 as wire
-from hearsay.system_under_test.gossip_raft.runtime.cluster import (
-    ClusterProcesses,
-    NodeSpec,
-    ReservedPort,
-)
+from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 from hearsay.wall_clock import pause
 
 CLUSTER: Final = "benchmark"

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from benchmarks.cluster.hearsay import WriteFailed
 from benchmarks.measure import Limit, Round
-from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
+from hearsay.system_under_test.processes.ports import ReservedPort
 from hearsay.wall_clock import pause
 
 START_TIMEOUT_S: Final = 30.0

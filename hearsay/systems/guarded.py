@@ -16,7 +16,6 @@ from hearsay.histories.call import Ok, Outcome
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.first_calls import FirstCalls
-from hearsay.systems.interface.earlier import addresses_of, earlier_node, is_earlier
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
 from hearsay.systems.user_code import (
@@ -55,7 +54,6 @@ class GuardedSystem:
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
-        self._is_earlier = is_earlier(system)
         self._first = FirstCalls()
         self._loop: UserLoop | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -91,8 +89,7 @@ class GuardedSystem:
         Raises:
             UserCodeFailed: ``System.command`` raised, took too long, or did not return a list.
         """
-        given = earlier_node(node) if self._is_earlier else node
-        words = await self._must(self.system.command, given, seconds=COMMAND_MAX_S)
+        words = await self._must(self.system.command, node, seconds=COMMAND_MAX_S)
         if isinstance(words, str) or not isinstance(words, Sequence) or not words:
             raise UserCodeFailed(f"--system: command() returned {words!r}, not a list of strings")
         return [str(word) for word in words]
@@ -154,8 +151,7 @@ class GuardedSystem:
             Raised: ``System.connect`` raised, or returned something that is not a client.
         """
         method: Callable[..., Any] = self.system.connect
-        where = (node.host, node.port()) if self._is_earlier else (node,)
-        client = await self.run(method, *where, thread=thread)
+        client = await self.run(method, node, thread=thread)
         if not (
             callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))
         ):
@@ -178,7 +174,7 @@ class GuardedSystem:
     async def leader(self, nodes: Sequence[Node]) -> str | None:
         """Return the name of the node that leads; ``None`` if there is none or nobody can tell."""
         try:
-            answer = await self._answer(self.system.leader, self._asked_about(nodes))
+            answer = await self._answer(self.system.leader, nodes)
         except (UserCodeFailed, _NotReached):
             return None
         if isinstance(answer, Node):
@@ -192,7 +188,7 @@ class GuardedSystem:
             UserCodeFailed: ``System.unsettled`` timed out, has a bug, or returned a wrong type.
         """
         try:
-            answer = await self._answer(self.system.unsettled, self._asked_about(nodes))
+            answer = await self._answer(self.system.unsettled, nodes)
         except _NotReached as error:
             return str(error)
         reason = self._text_or_none("unsettled", answer)
@@ -275,9 +271,6 @@ class GuardedSystem:
                 raise _NotReached(error.said) from error
             self.blame(f"{name}: {error}")
             raise UserCodeFailed(f"{name}: {error}") from error
-
-    def _asked_about(self, nodes: Sequence[Node]) -> object:
-        return addresses_of(nodes) if self._is_earlier else nodes
 
     def _text_or_none(self, method: str, answer: object) -> str | None:
         """Return ``answer`` if it is a string or ``None``; otherwise blame the user's method."""

@@ -24,13 +24,13 @@ from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.conditions import Condition, Lossy
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
-from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.child import START_TIMEOUT_S, ChildProcess, Death, describe
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.openers import Openers
 from hearsay.system_under_test.processes.owner import seeing_files_as
+from hearsay.system_under_test.processes.ports import ReservedPort
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient

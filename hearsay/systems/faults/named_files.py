@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.gossip_raft.runtime.faults.damage import flip
+from hearsay.system_under_test.processes.bits import flip
 from hearsay.systems.faults.syncs import SyncLog, inode_of
 
 OUTPUT: Final = "server.log"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import socket
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,7 +13,6 @@ from hearsay.system_under_test.control import Evidence, Moment
 from hearsay.system_under_test.gossip_raft.core.types import Incarnation
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
-    LOOPBACK,
     Configuration,
     host_of,
 )
@@ -41,23 +39,6 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 
 NODE_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime"
 GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.gateway"
-
-
-class ReservedPort:
-    """A loopback port that the operating system gives to no other program until ``close``.
-
-    Servers that set SO_REUSEADDR, such as gRPC's and ours, can still listen on it. So a node that
-    is restarted keeps its address.
-    """
-
-    def __init__(self) -> None:
-        self._socket = socket.socket()
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self._socket.bind((LOOPBACK, 0))
-        self.address: Final = f"{LOOPBACK}:{self._socket.getsockname()[1]}"
-
-    def close(self) -> None:
-        self._socket.close()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

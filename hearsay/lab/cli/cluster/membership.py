@@ -21,11 +21,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     TransferLeadership,
     Unavailable,
 )
-from hearsay.system_under_test.gossip_raft.runtime.cluster import (
-    NodeProcess,
-    NodeSpec,
-    ReservedPort,
-)
+from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     Configuration,
@@ -35,6 +31,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 ASK_TIMEOUT_S: Final = 10.0
 

@@ -21,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     GatewayProcess,
     NodeSpec,
-    ReservedPort,
 )
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
@@ -33,6 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 
 def up(

@@ -15,6 +15,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     HEADER_BYTES,
     payload_at,
 )
+from hearsay.system_under_test.processes.bits import flip
 
 WAL: Final = "wal.log"
 KEPT: Final = frozenset({"trace.jsonl", "server.log", "lock", FILE_NAME})
@@ -74,12 +75,3 @@ def _records(data: bytes) -> list[tuple[int, int]]:
         found.append((start, end))
         start = end
     return found
-
-
-def flip(path: Path, offset: int, bit: int) -> None:
-    """Flip bit ``bit`` (0 to 7) of the byte at ``offset``; a second flip undoes the first."""
-    with path.open("r+b") as file:
-        file.seek(offset)
-        (byte,) = file.read(1)
-        file.seek(offset)
-        file.write(bytes((byte ^ 1 << bit,)))

@@ -39,17 +39,14 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
     Value,
 )
-from hearsay.system_under_test.gossip_raft.runtime.cluster import (
-    ClusterProcesses,
-    NodeSpec,
-    ReservedPort,
-)
+from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, load_security
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 TIMING = {
     "election_timeout_min_ms": 400,

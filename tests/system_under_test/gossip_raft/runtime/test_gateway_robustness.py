@@ -29,13 +29,14 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Raw,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess, ReservedPort
+from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, KeyReused
 from hearsay.system_under_test.gossip_raft.runtime.gateway import idempotency
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import BODY_BYTES_MAX
 from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.processes import TIMEOUT_S
 from tests.system_under_test.gossip_raft.runtime.gateway.test_gateway import unexpected
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster

@@ -20,15 +20,12 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.types import Cas, ClientId, Put
-from hearsay.system_under_test.gossip_raft.runtime.cluster import (
-    NodeProcess,
-    NodeSpec,
-    ReservedPort,
-)
+from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.machine import SlowToSync
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 pytestmark = pytest.mark.live

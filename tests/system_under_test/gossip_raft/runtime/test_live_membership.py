@@ -22,16 +22,13 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Put
-from hearsay.system_under_test.gossip_raft.runtime.cluster import (
-    NodeProcess,
-    NodeSpec,
-    ReservedPort,
-)
+from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
     PATIENCE,
     TIMING,

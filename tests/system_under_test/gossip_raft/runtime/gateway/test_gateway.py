@@ -17,7 +17,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Raw,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess, ReservedPort
+from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, TooManyObjects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
@@ -27,6 +27,7 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 

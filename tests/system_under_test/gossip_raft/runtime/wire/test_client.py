@@ -39,7 +39,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
@@ -50,6 +49,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
 from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))
