@@ -14,7 +14,6 @@ from typing import Any, Final
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, Verdict, combine
-from hearsay.cli.words import explanation_lines
 from hearsay.driver.planning import live_options
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
@@ -25,6 +24,7 @@ from hearsay.judging.check_spec import CheckOptions, CheckSpec, check_spec_of
 from hearsay.judging.judge import judge
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.lab.simulated.run import simulate
+from hearsay.report.text import explanation_lines
 from hearsay.run_and_judge import JudgedRun, run_and_judge_live, run_and_judge_simulated
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunStore

@@ -22,18 +22,8 @@ from hearsay.checker.verdict import (
     combine,
     leaving_out,
 )
-from hearsay.cli.inspecting.hints import beginning_hint, options_for
-from hearsay.cli.inspecting.target import history_file
 from hearsay.cli.terminal import Terminal, print_error, print_json, screen_width
 from hearsay.cli.waiting import Waiting, waiting
-from hearsay.cli.words import (
-    COLOURS,
-    SCREEN_ROWS,
-    explanation_lines,
-    failure_lines,
-    in_rows,
-    rows_of,
-)
 from hearsay.errors import BadInput, ReportError
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.files import replace_file
@@ -47,8 +37,18 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.histories.time_units import UNITS
 from hearsay.judging.check_spec import NOTHING_ASKED, CheckOptions, CheckSpec, check_spec_of
+from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge
 from hearsay.limits import not_one_of
+from hearsay.report.text import (
+    COLOURS,
+    SCREEN_ROWS,
+    explanation_lines,
+    failure_lines,
+    in_rows,
+    rows_of,
+)
+from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import encode_verdicts, sentence, word
 from hearsay.wall_clock import deadline_after
 

@@ -10,7 +10,6 @@ from typing import Final, TextIO, TypeAlias
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
-from hearsay.cli.inspecting.target import history_file
 from hearsay.cli.terminal import print_error
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
@@ -25,6 +24,7 @@ from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
 from hearsay.limits import not_one_of
 from hearsay.report.from_run import communication
+from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts
 from hearsay.wall_clock import deadline_after
 

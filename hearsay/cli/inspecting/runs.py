@@ -17,12 +17,12 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.cli.terminal import Terminal
-from hearsay.cli.words import COLOURS
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.limits import not_a_bug, not_one_of, require_known
 from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.report.text import COLOURS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.pruning import GIB, LARGE, MIB, prune
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

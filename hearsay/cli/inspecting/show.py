@@ -14,14 +14,7 @@ from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import Counts, Latency, stats
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.cli.inspecting.check import FileOptions, check_file
-from hearsay.cli.inspecting.target import history_file
 from hearsay.cli.terminal import Terminal, print_json
-from hearsay.cli.words import (
-    COLOURS,
-    explanation_lines,
-    fault_lines,
-    reason_lines,
-)
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.history import FaultWindow
@@ -29,7 +22,14 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.lab.cli.planted_bug import style_verdict
+from hearsay.report.text import (
+    COLOURS,
+    explanation_lines,
+    fault_lines,
+    reason_lines,
+)
 from hearsay.runs.store import RunStore
+from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
 from hearsay.wall_clock import deadline_after
 

@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hearsay.cli.inspecting.target import history_file
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
@@ -18,6 +17,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.target import history_file
 from hearsay.runs.traces import read_traces
 
 

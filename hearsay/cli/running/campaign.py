@@ -41,11 +41,11 @@ from hearsay.campaign.work import WorkerSettings
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal, screen_width
-from hearsay.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.operating_system import cores
+from hearsay.report.text import COLOURS, SCREEN_ROWS, in_rows, rows_of
 from hearsay.wall_clock import utc_now
 from hearsay.web.campaign_page import page, sentence
 

@@ -13,7 +13,6 @@ from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.verdict import Cause, Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.cli.words import COLOURS
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.quantities import format_count
@@ -27,6 +26,7 @@ from hearsay.lab.exploration.exhaustive.schedule import (
 )
 from hearsay.lab.exploration.exhaustive.search import Explored, Scope, Search
 from hearsay.limits import not_a_bug
+from hearsay.report.text import COLOURS
 from hearsay.runs.verdict_file import sentence
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import deadline_after

@@ -5,8 +5,8 @@ from __future__ import annotations
 from rich.console import Console
 
 from hearsay.checker.verdict import Valid, Verdict
-from hearsay.cli.words import COLOURS
 from hearsay.exit_codes import ExitCode
+from hearsay.report.text import COLOURS
 from hearsay.runs.verdict_file import word
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 

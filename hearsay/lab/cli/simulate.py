@@ -27,14 +27,6 @@ from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal, screen_width
-from hearsay.cli.words import (
-    COLOURS,
-    SCREEN_ROWS,
-    failure_lines,
-    in_rows,
-    reason_lines,
-    rows_of,
-)
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.cluster.event import Completed, FaultBegan
@@ -47,6 +39,14 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
+from hearsay.report.text import (
+    COLOURS,
+    SCREEN_ROWS,
+    failure_lines,
+    in_rows,
+    reason_lines,
+    rows_of,
+)
 from hearsay.run_and_judge import run_and_judge_simulated
 from hearsay.runs.options import GivenOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore

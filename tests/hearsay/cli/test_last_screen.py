@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.cli.running.campaign import fit_groups
-from hearsay.cli.words import SCREEN_ROWS, rows_of
+from hearsay.report.text import SCREEN_ROWS, rows_of
 from tests.hearsay.cli.hearsay import hearsay_here
 
 WIDTH = 80

@@ -13,11 +13,11 @@ from typing import Final
 import pytest
 from rich.console import Console
 
-from hearsay.cli.words import SCREEN_ROWS
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, Trial, remark_on_one_seed, show
 from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.report.text import SCREEN_ROWS
 from hearsay.runs.store import RunStore
 from tests.hearsay.cli.hearsay import command, hearsay
 from tests.processes import ROOT, TIMEOUT_S

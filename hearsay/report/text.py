@@ -1,4 +1,4 @@
-"""Turn verdicts and statistics into lines of text for the terminal."""
+"""Turn verdicts and statistics into lines of text, for the terminal and for Python."""
 
 from __future__ import annotations
 

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
-from hearsay.cli.words import explanation_lines, failure_lines, fault_lines
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.notation import parse_history
+from hearsay.report.text import explanation_lines, failure_lines, fault_lines
 from tests.checker.verdicts import valid
 
 HISTORY = parse_history("\n".join(f"0: write x {n} [{2 * n}, {2 * n + 1}]" for n in range(40)))
