@@ -25,8 +25,8 @@ from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
 from hearsay.runs.schedule_file import load_schedule
 from hearsay.seeds import derive
+from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test import names
-from hearsay.system_under_test.gossip_raft.core.client_session import SessionTimeouts
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
@@ -34,12 +34,6 @@ from hearsay.workloads.generators.base import Generator, Stagger
 from hearsay.workloads.generators.base import Sequence as Calls
 from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
-
-GRACE_MS: Final = 1000
-"""The driver waits this much longer for a call than the client of the built-in cluster does.
-
-So the client times out first, and its more informative error goes into the history.
-"""
 
 ALL_AT_ONCE: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
@@ -93,14 +87,14 @@ def _kinds(options: RunOptions) -> tuple[str, ...]:
             raise BadInput(
                 f"--faults: {not_one_of(kind, suffered)} (your own system supports no other faults)"
             )
-    everything = KINDS if options.system is None else ANY_SYSTEM
+    everything = KINDS if options.system == BUILT_IN else ANY_SYSTEM
     named = ((kind,) if kind != ALL else everything for kind in options.faults)
     return tuple(chain.from_iterable(named))
 
 
 def _suffered(options: RunOptions) -> tuple[str, ...]:
     """Return the kinds of faults that the system under test supports."""
-    if options.system is None:
+    if options.system == BUILT_IN:
         return KINDS
     return (*ANY_SYSTEM, *ANY_CLOCK, *ANY_LINES, *ANY_FILES)
 
@@ -148,9 +142,13 @@ def driver_of(
     *,
     settle_max: Nanos = PATIENCE,
     script: Script | None = None,
+    grace_ms: int = 0,
+    interleaves_transactions: bool = True,
 ) -> Driver:
-    """Return the driver of a new run; a ``script`` replaces the workload's generator."""
-    grace_ms = GRACE_MS if options.system is None else 0
+    """Return the driver of a new run; a ``script`` replaces the workload's generator.
+
+    ``grace_ms`` and ``interleaves_transactions`` are the attributes of the ``System``.
+    """
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
@@ -160,16 +158,14 @@ def driver_of(
             settle_max=settle_max,
             reconnect_ops=clients_of(options).reconnect_ops,
         ),
-        _drawn(options, workload) if script is None else Scripted(script.calls),
+        Scripted(script.calls) if script else _drawn(options, workload, interleaves_transactions),
         workload.final_generator if script is None or script.final_reads else lambda _: Calls(()),
         [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
     )
 
 
-def _drawn(options: RunOptions, workload: Workload) -> Generator:
-    # Transactions conflict only in users' systems: the built-in cluster executes them one at a
-    # time.
-    can_conflict = options.system is not None and any(
+def _drawn(options: RunOptions, workload: Workload, interleaves: bool) -> Generator:
+    can_conflict = interleaves and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers()
     )
     return Stagger(
@@ -177,12 +173,4 @@ def _drawn(options: RunOptions, workload: Workload) -> Generator:
         draws_from(options.stream("pace")),
         workload.generator(options.stream("workload")),
         burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
-    )
-
-
-def session_timeouts(options: RunOptions) -> SessionTimeouts:
-    """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
-    return SessionTimeouts(
-        attempt=names.Nanos(options.operation_timeout_ms * MS // 2),
-        operation=names.Nanos(options.operation_timeout_ms * MS),
     )

@@ -26,6 +26,7 @@ from hearsay.lab.simulated.promises import NONE, Promises, promises_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.traces import read_traces
+from hearsay.system_table import BUILT_IN
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,7 +79,7 @@ def analyze(run: RunDirectory, budget: Budget) -> Analysis:
         checkers,
         journal.events,
         history,
-        None if record.options.system is not None else traces,
+        None if record.options.system != BUILT_IN else traces,
         budget,
         promises=promises_of(record.world),
     )

@@ -18,6 +18,7 @@ from hearsay.exit_codes import ExitCode
 from hearsay.histories.journal import JournalWriter
 from hearsay.judging.asked import checkers_of
 from hearsay.lab.cluster.system import LiveSystem
+from hearsay.lab.cluster.timeouts import GRACE_MS
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.loop_errors import LoopErrors
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
@@ -87,7 +88,13 @@ async def run_live(
     chosen = workload_of(options)
     monitor = monitor_for(chosen.name, checkers_of(options)) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
-    driver = driver_of(options, chosen, schedule)
+    driver = driver_of(
+        options,
+        chosen,
+        schedule,
+        grace_ms=GRACE_MS if system is None else system.grace_ms,
+        interleaves_transactions=system is not None and system.interleaves_transactions,
+    )
     _allow_many_connections()
     try:
         running = _system(options, chosen, schedule, run, system)

@@ -26,6 +26,7 @@ from hearsay.runs.record import RunRecord
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import write_verdicts
+from hearsay.system_table import BUILT_IN
 
 MOMENTS_MAX: Final = 8
 """The report shows network messages only near certain moments, and picks at most this many.
@@ -164,7 +165,7 @@ def communication(run: RunDirectory, analysis: Analysis) -> Communication:
             attempts = by_operation(history, captured.attempts)
             routes = routes_from_attempts(attempts)
             return Communication(messages=messages, routes=routes, attempts=attempts)
-    if options.system is not None:  # The nodes of users' own systems write no traces.
+    if options.system != BUILT_IN:  # The nodes of users' own systems write no traces.
         asked = {op.index: f"asked {op.node}" for op in history.ops if op.node}
         return Communication(messages=NO_MESSAGES, routes=asked)
     writes = writes_of(history, workload_of(options))

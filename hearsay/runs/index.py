@@ -375,7 +375,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         seed=options.seed,
         nodes=options.nodes,
         faults=options.faults,
-        system=options.system or "",
+        system=options.system,
         bug=options.bug or "",
         simulated=record.world is not None,
         verdict=judgement.verdict,

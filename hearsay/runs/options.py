@@ -10,12 +10,13 @@ import random
 import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
 import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.seeds import derive
+from hearsay.system_table import BUILT_IN
 
 ALL: Final = "all"
 """The value of ``--faults`` that stands for every kind that the system supports."""
@@ -25,6 +26,11 @@ GivenOptions: TypeAlias = Mapping[str, Any]
 
 For a missing option, a live run uses the default, and a simulated run draws a value from its seed.
 """
+
+if TYPE_CHECKING:
+    _SystemName: TypeAlias = str
+else:  # Older files have null for the built-in cluster; ``RunOptions`` replaces it when decoded.
+    _SystemName = str | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,13 +98,13 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         ),
     ] = "register"
     system: Annotated[
-        str | None,
+        _SystemName,
         RunOption(
-            help="Test your own system: FILE.py, FILE.py:NAME or MODULE:NAME; or one that comes "
-            "with Hearsay ('hearsay systems' lists them).",
+            help="System to test: your own, as FILE.py, FILE.py:NAME or MODULE:NAME; or one that "
+            "comes with Hearsay ('hearsay systems' lists them).",
             only_live=True,
         ),
-    ] = None
+    ] = BUILT_IN
     settings: Annotated[
         dict[str, str],
         RunOption(
@@ -198,6 +204,10 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     Before the earliest of these times, the run is identical to one without branches.
     """
 
+    def __post_init__(self) -> None:
+        stored: object = self.system
+        structs.force_setattr(self, "system", BUILT_IN if stored is None else stored)
+
     def stream(self, *path: str) -> random.Random:
         """Return the independent random generator named by ``path``, such as ("workload",)."""
         return derive(self.reseeded.get("/".join(path), self.seed), *path)
@@ -206,7 +216,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         """Return the ``hearsay run`` command for these options, omitting default values."""
         chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
         given = {option.field: value for option, value in chosen if value != option.default}
-        if self.system is not None:  # A system may have other defaults than Hearsay.
+        if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
         return shlex.join(("hearsay", "run", *as_arguments(given)))
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final
+from types import NoneType
+from typing import Any, Final, get_args
 
 import msgspec
 from msgspec import UNSET
@@ -14,6 +15,7 @@ from hearsay.histories.cluster.event import Opened
 from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
+from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.workloads.base import Workload
@@ -44,7 +46,7 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         if name not in known:
             there = sorted(one.identifier for one in OPTIONS.values())
             raise BadInput(f"option {not_one_of(name, there)}")
-        is_default = value is None or (value == "none" and known[name].default is None)
+        is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
         if not is_default:
             given[known[name].field] = value
     peer = meant_by(given["workload"], is_foreign=False) if "workload" in given else None
@@ -127,7 +129,7 @@ def check_options(options: RunOptions) -> None:
             f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
             " lower --rate or --time"
         )
-    if options.system is not None:
+    if options.system != BUILT_IN:
         _check_user_system(options)
     elif options.settings:
         raise BadInput(f"--set {next(iter(options.settings))}: --set works only with --system")

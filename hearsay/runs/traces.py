@@ -11,6 +11,7 @@ from hearsay.histories.journal import read_trace
 from hearsay.runs.record import RunRecord
 from hearsay.runs.seal import broken_seals
 from hearsay.runs.store import RunDirectory
+from hearsay.system_table import BUILT_IN
 
 
 def read_traces(
@@ -23,7 +24,7 @@ def read_traces(
     Raises:
         HistoryError: A trace is malformed.
     """
-    if record.options.system is not None:
+    if record.options.system != BUILT_IN:
         return {}, []  # Only the built-in nodes write traces.
     files = run.traces()
     traces: dict[str, Sequence[NodeEvent]] = {}

@@ -23,6 +23,7 @@ from hearsay.nemesis.kinds import KINDS, suffered_by
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.control import Damageable, Killable, Partitionable, Pausable, Powered
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
@@ -62,7 +63,7 @@ def prepare(
         EnvironmentFailure: This machine cannot make live runs.
     """
     require_linux()
-    if options.system is None:
+    if options.system == BUILT_IN:
         return None, options
     system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
@@ -78,7 +79,7 @@ def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
     workload, nodes = OPTIONS["workload"].default, None
-    if chosen.get("system", "none") != "none":
+    if chosen.get("system", "none") not in ("none", BUILT_IN):
         system = given or load_system(chosen["system"])
         workload, nodes = system.default_workload or workload, system.default_nodes
     return {"workload": workload, "nodes": nodes, **chosen}
@@ -90,10 +91,10 @@ def load_system(where: str) -> System:
     Raises:
         BadInput: There is no such file, module or name, or it is not a ``System``.
     """
-    if where in bundled_systems():
+    if where in SYSTEMS:
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
-        raise BadInput(f"--system: {not_one_of(where, bundled_systems())}")
+        raise BadInput(f"--system: {not_one_of(where, SYSTEMS)}")
     place, colon, name = where.rpartition(":")
     if not colon:
         place, name = where, DEFAULT_NAME
@@ -116,9 +117,8 @@ def _bundled(name: str) -> System:
     Raises:
         BadInput: The Python package that its clients use is not installed.
     """
-    place = f"hearsay.systems.bundled.{name}"
     try:
-        system: System = importlib.import_module(place).system
+        system: System = importlib.import_module(SYSTEMS[name].module).system
     except ModuleNotFoundError as error:
         raise BadInput(
             f"--system {name}: the Python package {error.name} is not installed;"

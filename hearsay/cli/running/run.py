@@ -31,6 +31,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.processes import tree
 from hearsay.systems.file import prepare, with_defaults
 from hearsay.wall_clock import RunClock, deadline_after, fresh_seed
@@ -92,7 +93,7 @@ def make_runs(
         if not quiet:
             warn_if_large(store, console)
     finally:
-        if first.system is not None:  # The user's clients may have started processes.
+        if first.system != BUILT_IN:  # The user's clients may have started processes.
             tree.end(tree.living(os.getpid())[1:])
     return worst(codes)
 

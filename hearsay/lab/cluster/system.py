@@ -9,7 +9,6 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final, Self
 
-from hearsay.driver.planning import session_timeouts
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
@@ -20,6 +19,7 @@ from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.machines import MachineFaults
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.settling import waits
+from hearsay.lab.cluster.timeouts import session_timeouts
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of

@@ -20,6 +20,7 @@ from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan, fitting_schedule
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
+from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.generators.scripted import script_of
 
@@ -32,7 +33,7 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
         HistoryError: Its journal is malformed.
     """
     options = record.options
-    if options.system is not None:
+    if options.system != BUILT_IN:
         raise BadInput(
             f"{run.path}: this run tested {options.system},"
             " but only the built-in cluster can be simulated"

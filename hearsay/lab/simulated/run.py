@@ -12,7 +12,7 @@ from msgspec import structs
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.coverage import visited_states
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.driver.planning import driver_of, node_names, session_timeouts
+from hearsay.driver.planning import driver_of, node_names
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
@@ -22,6 +22,7 @@ from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.lab.cluster.requests import policy_of
+from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
 from hearsay.lab.simulated.executor import SimulatedRun
 from hearsay.lab.simulated.promises import promises_of
 from hearsay.lab.simulated.traces import node_events
@@ -189,7 +190,13 @@ def simulate(
         make_network=make_network,
     )
     driver = driver_of(
-        options, chosen, plan.schedule, settle_max=plan.settle_max, script=plan.script
+        options,
+        chosen,
+        plan.schedule,
+        settle_max=plan.settle_max,
+        script=plan.script,
+        grace_ms=GRACE_MS,
+        interleaves_transactions=False,
     )
     run = SimulatedRun(
         driver=driver,

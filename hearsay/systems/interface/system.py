@@ -95,6 +95,10 @@ class System(abc.ABC):
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
         messages_are_lines: True if each message between nodes is one line of text. Then ``--faults
             lossy`` can lose, repeat and delay single messages.
+        grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
+            client gives up by itself at that limit, so that its own error gets into the history.
+        interleaves_transactions: False if transactions are executed one at a time.  Otherwise
+            clients send them in bursts, to make them conflict.
         default_workload, default_nodes: The values that a run uses unless it names ``--workload``
             or ``--nodes``; ``None`` stands for Hearsay's own default.
     """
@@ -105,6 +109,8 @@ class System(abc.ABC):
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ()
     messages_are_lines: bool = False
+    grace_ms: int = 0
+    interleaves_transactions: bool = True
     default_workload: str | None = None
     default_nodes: int | None = None
 
