@@ -4,42 +4,55 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, replace
-from typing import Protocol, TypeGuard, TypeVar, runtime_checkable
+from typing import Any, Generic, Protocol, TypeGuard, TypeVar, runtime_checkable
 
 from hearsay.checker.verdict import Observations, Verdict
 from hearsay.histories.call import Call, GenerateId, Ok
 from hearsay.histories.history import History
 
-State = TypeVar("State", bound=Hashable)
+State = TypeVar("State")
 
 
 @dataclass(frozen=True, slots=True)
 class Inconsistent:
-    """The result of ``Model.step`` for an impossible answer, with a reason: "register held 3"."""
+    """What ``Model.step`` returns for an impossible answer: ``Inconsistent("the lock was free")``.
+
+    The evidence of a violation quotes ``reason``.
+    """
 
     reason: str
 
 
-class Model(Protocol[State]):
-    """A sequential specification of an object: pure, deterministic and total.
+class Model(Generic[State]):
+    """A sequential specification: how an object behaves if it gets one call at a time."""
 
-    States are hashable values.  ``outcome`` is ``None`` for an indeterminate call: nobody saw its
-    answer, so every answer is consistent.
-    """
+    initial: State
+    name: str
+    independent_keys: bool = False
 
-    @property
-    def name(self) -> str: ...
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        if "name" not in vars(cls):
+            cls.name = cls.__name__
 
-    @property
-    def initial(self) -> State: ...
+    def apply(self, state: State, call: Any) -> tuple[State, object]:
+        """Return the state after ``call``, and the answer that the call gets."""
+        raise NotImplementedError
 
-    def step(self, state: State, call: Call, outcome: Ok | None) -> State | Inconsistent: ...
+    def step(self, state: State, call: Call, outcome: Ok | None) -> State | Inconsistent:
+        """Return the state after ``call``, or why it cannot have had this outcome."""
+        after, answer = self.apply(state, call)
+        if outcome is None or outcome.values == (answer,) or (answer, outcome) == (None, Ok()):
+            return after
+        return Inconsistent(f"the model answers {answer!r}")
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:  # noqa: ARG002
         """Return whether ``call`` never changes the state when it has this ``outcome``."""
-        ...
+        return False
 
-    def describe(self, state: State) -> str: ...
+    def describe(self, state: State) -> str:
+        """Return ``state`` in a few words, for the evidence of a violation."""
+        return repr(state)
 
 
 class ValueModel(Protocol):

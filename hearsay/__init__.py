@@ -19,6 +19,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from hearsay.checker.base import Inconsistent, Model
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -68,11 +69,13 @@ __all__ = [
     "Failed",
     "GenerateId",
     "History",
+    "Inconsistent",
     "Increment",
     "Indeterminate",
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
+    "Model",
     "Node",
     "Ok",
     "Op",
@@ -106,6 +109,8 @@ _ELSEWHERE: Final = {
     "freeze": "histories.values",
     "in_steps": "systems.interface.steps",
     "check": "testing",
+    "Inconsistent": "checker.base",
+    "Model": "checker.base",
     "History": "histories.history",
     "Op": "histories.op",
 }

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import Call, Increment, Ok, Read, Scalar, Value
 from hearsay.histories.notation import describe_value
 
 
-class Counter:
+class Counter(Model[int]):
     """An integer counter with increments and reads.
 
     1. An increment adds to the sum, and returns the sum afterwards or nothing.
@@ -16,6 +16,7 @@ class Counter:
     """
 
     name = "counter"
+    independent_keys = True
 
     def __init__(self, initial: Scalar = None) -> None:
         """Create a counter whose sum is ``initial`` before the first increment; None is 0."""

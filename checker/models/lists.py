@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Append, Call, Ok, Read
@@ -16,13 +16,14 @@ ListState: TypeAlias = tuple[Hashable, ...]
 """The elements as hashable keys (see ``identity``), oldest first."""
 
 
-class AppendList:
+class AppendList(Model[ListState]):
     """A list with append and read.
 
     A read returns all elements, oldest first, or None while there are none.
     """
 
     name = "list-append"
+    independent_keys = True
     initial: ListState = ()
 
     def step(self, state: ListState, call: Call, outcome: Ok | None) -> ListState | Inconsistent:

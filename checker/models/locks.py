@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
@@ -22,7 +22,7 @@ LockState: TypeAlias = tuple[Hashable, ...]
 FREE: Final[LockState] = ()
 
 
-class OwnedMutex:
+class OwnedMutex(Model[LockState]):
     """A lock that one owner holds at a time, and that only its owner releases.
 
     1. An acquisition needs the lock to be free.
@@ -30,6 +30,7 @@ class OwnedMutex:
     """
 
     name = "owned-mutex"
+    independent_keys = True
     initial: LockState = FREE
 
     def step(self, state: LockState, call: Call, outcome: Ok | None) -> LockState | Inconsistent:
@@ -69,10 +70,11 @@ class Mutex(OwnedMutex):
         return ("held",)
 
 
-class ReentrantMutex:
+class ReentrantMutex(Model[tuple[Hashable, int]]):
     """A lock that its owner may acquire again, and must then release as many times."""
 
     name = "reentrant-mutex"
+    independent_keys = True
     initial: tuple[Hashable, int] = (None, 0)
     """The owner, and how many times it holds the lock."""
 
@@ -100,10 +102,11 @@ class ReentrantMutex:
         return f"held by {describe_identity(holder)}" + (f", {depth} times" if depth > 1 else "")
 
 
-class FencedMutex:
+class FencedMutex(Model[tuple[LockState, int]]):
     """A lock that answers every acquisition with a larger token than the last (fencing)."""
 
     name = "fenced-mutex"
+    independent_keys = True
     initial: tuple[LockState, int] = (FREE, -1)
     """The owner of the lock, and the largest fencing token issued so far."""
 
@@ -132,7 +135,7 @@ class FencedMutex:
         return f"{held}, last token {latest if latest >= 0 else 'none'}"
 
 
-class Semaphore:
+class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
     """A semaphore with a fixed number of permits, which owners acquire and release.
 
     1. An acquisition succeeds only if enough permits are free.
@@ -140,6 +143,7 @@ class Semaphore:
     """
 
     name = "semaphore"
+    independent_keys = True
     initial: tuple[tuple[Hashable, int], ...] = ()
     """The owners and how many permits each holds, in the order of their names."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.nondeterministic import Choice
 from hearsay.checker.models.store import describe_identity
@@ -22,10 +22,10 @@ QueueState: TypeAlias = tuple[Hashable, ...]
 _ANY: Final = "any"
 
 
-class _Container:
+class _Container(Model[QueueState]):
     """The base class of the queue models, with the methods that do not depend on element order."""
 
-    name: str
+    independent_keys = True
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether this is a dequeue that found nothing."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import UNTOLD, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
 from hearsay.histories.notation import describe_value
@@ -15,7 +15,7 @@ RegisterState: TypeAlias = tuple[type, Scalar]
 """The pair (type, value) that the register holds; the type distinguishes 1 from True."""
 
 
-class CasRegister:
+class CasRegister(Model[RegisterState]):
     """A register with read, write and compare-and-set, like one key of a key-value store.
 
     1. A read returns the value held.
@@ -25,6 +25,7 @@ class CasRegister:
     """
 
     name = "cas-register"
+    independent_keys = True
 
     def __init__(self, initial: Scalar = None) -> None:
         """Create a register that holds ``initial`` before the first write."""

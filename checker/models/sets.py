@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import (
@@ -27,7 +27,7 @@ SetState: TypeAlias = frozenset[Hashable]
 """The elements as (type, value) pairs, so that 1 differs from True."""
 
 
-class SetModel:
+class SetModel(Model[SetState]):
     """A set whose elements are added, removed and looked for, one at a time or all at once.
 
     1. A removal returns whether the element was there. Either way, the element is absent
@@ -36,6 +36,7 @@ class SetModel:
     """
 
     name = "set"
+    independent_keys = True
     initial: SetState = frozenset()
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
@@ -99,6 +100,8 @@ class SetModel:
 class RepeatingSet(SetModel):
     """A set whose reads may list an element more than once."""
 
+    name = "set"
+
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):
@@ -108,10 +111,11 @@ class RepeatingSet(SetModel):
         return super().step(state, call, outcome)
 
 
-class UniqueIds:
+class UniqueIds(Model[SetState]):
     """A service that gives out identifiers, each of them once."""
 
     name = "unique-ids"
+    independent_keys = True
     initial: SetState = frozenset()
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:

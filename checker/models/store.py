@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias, assert_never
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import Append, Call, Ok, Poll, Read, Send, Txn, Write
 from hearsay.histories.notation import describe_key, describe_value
@@ -18,7 +18,7 @@ Values are tagged with their types by the function ``identity``, so that 1 diffe
 """
 
 
-class KeyValueStore:
+class KeyValueStore(Model[StoreState]):
     """A store that executes transactions one at a time; each key holds a value or a list.
 
     A transaction sees its own writes.  Linearizability with whole transactions as operations is
@@ -26,6 +26,7 @@ class KeyValueStore:
     """
 
     name = "key-value-store"
+    independent_keys = True
     initial: StoreState = ()
 
     def step(self, state: StoreState, call: Call, outcome: Ok | None) -> StoreState | Inconsistent:

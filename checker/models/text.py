@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
 from hearsay.histories.notation import describe_value
 
 
-class Text:
+class Text(Model[str]):
     """One key of the key-value service that Porcupine's tests model (put, append, get).
 
     1. A write replaces the text, an append adds to its end.
@@ -19,6 +19,7 @@ class Text:
     """
 
     name = "kv"
+    independent_keys = True
 
     def __init__(self, initial: Scalar = None) -> None:
         """Create the model; ``initial`` is the string before the first write, and None means ""."""

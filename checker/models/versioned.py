@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import Call, Ok, Put, Read
 from hearsay.histories.notation import describe_value
@@ -15,7 +15,7 @@ VersionedState: TypeAlias = tuple[Hashable, int]
 """The pair (value tagged with its type, version); the version is 0 before the first put."""
 
 
-class VersionedRegister:
+class VersionedRegister(Model[VersionedState]):
     """One key of the key-value service of MIT's course 6.5840.
 
     1. A put takes effect exactly if it names the current version, which then grows by one. It
@@ -25,6 +25,7 @@ class VersionedRegister:
     """
 
     name = "versioned-kv"
+    independent_keys = True
     initial: VersionedState = (identity(None), 0)
 
     def step(

@@ -45,7 +45,7 @@ def run_guarded(check: Callable[[], Verdict]) -> Verdict:
     """
     try:
         return check()
-    except ForeignCall:
+    except (ForeignCall, BadInput):
         raise
     except Exception as error:  # noqa: BLE001  A checker that crashes has proven nothing.
         return Inconclusive(Cause.CHECKER_CRASHED, f"{type(error).__name__}: {error}")

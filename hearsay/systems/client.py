@@ -20,12 +20,13 @@ from hearsay.histories.call import (
     Outcome,
     answers_with,
 )
+from hearsay.mistakes import Raised, defined_at
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.refusals import is_refusal
 from hearsay.systems.interface.system import Client
 from hearsay.systems.keys import with_prefix
-from hearsay.systems.user_code import Raised, UserThread, defined_at
+from hearsay.systems.user_code import UserThread
 
 CLOSE_MAX_S: Final = 2.0
 CONNECT_MAX_S: Final = 15.0

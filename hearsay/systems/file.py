@@ -12,12 +12,13 @@ import re
 import sys
 from collections.abc import Collection, Mapping
 from pathlib import Path, PurePath
-from types import ModuleType
 from typing import Any, Final
 
 from hearsay.errors import BadInput
 from hearsay.judging.asked import with_promise
 from hearsay.limits import not_one_of
+from hearsay.loading import load
+from hearsay.mistakes import BUNDLED
 from hearsay.nemesis.fault import HealAll, kind_of
 from hearsay.nemesis.kinds import KINDS, suffered_by
 from hearsay.nemesis.schedule import Schedule
@@ -27,10 +28,6 @@ from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.control import Damageable, Killable, Partitionable, Pausable, Powered
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
-from hearsay.systems.user_code import BUNDLED, Raised, in_time
-
-DEFAULT_NAME: Final = "system"
-IMPORT_MAX_S: Final = 30.0
 
 _METHODS: Final = ("command", "address", "start", "kill", "pause", "resume")
 
@@ -95,15 +92,7 @@ def load_system(where: str) -> System:
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
         raise BadInput(f"--system: {not_one_of(where, SYSTEMS)}")
-    place, colon, name = where.rpartition(":")
-    if not colon:
-        place, name = where, DEFAULT_NAME
-    found = getattr(_module(place), name, None)
-    if found is None:
-        raise BadInput(f"--system: {place} has no {name!r}; assign your System to that variable")
-    if not isinstance(found, System):
-        raise BadInput(f"--system: {name!r} in {place} is not a System")
-    return found
+    return load(where, System, "--system")
 
 
 def bundled_systems() -> Mapping[str, Path]:
@@ -193,47 +182,3 @@ def _require_means(system: System, options: RunOptions, schedule: Schedule) -> N
             f"--faults: {refused[0]}: {type(system).__name__} runs outside Hearsay{without},"
             f" so the only possible faults are {', '.join(suffered)}"
         )
-
-
-def _module(place: str) -> ModuleType:
-    try:
-        return in_time(_imported, place, seconds=IMPORT_MAX_S)
-    except Raised as error:
-        raise BadInput(f"--system: {place}: {error}") from error
-
-
-def _imported(place: str) -> ModuleType:
-    """Import the file or module ``place``; it is run only once, however often it is imported.
-
-    Imports also look beside the file, and in the current directory.  They look there last, so that
-    a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
-    """
-    path = Path(place).resolve()
-    for folder in map(str, (path.parent, Path.cwd())):
-        if folder not in sys.path:
-            sys.path.append(folder)
-    if not place.endswith(".py"):
-        return importlib.import_module(place)
-    name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
-    known = sys.modules.get(name)
-    if known is not None and getattr(known, "__file__", None) == str(path):
-        return known
-    spec = importlib.util.spec_from_file_location(name, path)
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    sys.modules[name] = module  # Dataclasses look up their module there.
-    try:
-        spec.loader.exec_module(module)
-    except BaseException:
-        del sys.modules[name]
-        raise
-    return module
-
-
-def _is_name_of(path: Path) -> bool:
-    """Return whether ``path`` can be imported under its stem without shadowing another module."""
-    if not path.stem.isidentifier() or path.stem == "__main__":
-        return False
-    spec = importlib.util.find_spec(path.stem)
-    return spec is None or Path(spec.origin or "").resolve() == path

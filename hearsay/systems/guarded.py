@@ -13,18 +13,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
 from hearsay.histories.call import Ok, Outcome
+from hearsay.mistakes import Raised, UserCodeFailed, defined_at
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
-from hearsay.systems.user_code import (
-    Raised,
-    UserCodeFailed,
-    UserLoop,
-    UserThread,
-    defined_at,
-)
+from hearsay.systems.user_code import UserLoop, UserThread
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""

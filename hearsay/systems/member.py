@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
+from hearsay.mistakes import UserCodeFailed
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
-from hearsay.systems.user_code import UserCodeFailed
 
 
 class Member:

@@ -19,6 +19,7 @@ import msgspec
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
+from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
@@ -45,7 +46,7 @@ from hearsay.systems.launcher import CANNOT
 from hearsay.systems.links import Proxied
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
-from hearsay.systems.user_code import UserCodeFailed, logging_to
+from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import deadline_after, pause
 from hearsay.workloads.client_options import Contact
 

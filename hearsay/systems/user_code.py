@@ -1,6 +1,6 @@
 """Run code that users wrote, which may raise anything, hang, or block its thread.
 
-Functions run in threads of their own (``in_time``, ``UserThread``), coroutines in an event loop of
+Functions run in threads of their own (``UserThread``), coroutines in an event loop of
 their own (``UserLoop``).  A thread that blocks forever is abandoned, and ends with the process.
 """
 
@@ -10,17 +10,14 @@ import asyncio
 import ctypes
 import logging
 import queue
-import sys
-import sysconfig
 import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from types import CodeType
 from typing import Final, Generic, TypeVar
 
-from hearsay.errors import BadInput
+from hearsay.mistakes import Raised, blocked_at, raised_by
 from hearsay.wall_clock import pause
 
 Answer = TypeVar("Answer")
@@ -30,74 +27,6 @@ BLOCKED_MAX_S: Final = 5.0
 
 BEAT_INTERVAL_S: Final = 0.5
 ENDING_MAX_S: Final = 1.0
-
-MISTAKES: Final = (
-    *(TypeError, AttributeError, NameError, ImportError, SyntaxError, AssertionError),
-    *(NotImplementedError, RecursionError, LookupError, ArithmeticError, ValueError),
-)
-"""Exception types that indicate a bug in the user's code rather than a failure of the system.
-
-Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
-"""
-
-_NOT_USER_CODE: Final = (
-    str(Path(__file__).parents[1]),
-    *(str(Path(sysconfig.get_path(name)).resolve()) for name in ("stdlib", "purelib", "platlib")),
-)
-"""Directories of code that the user did not write: Hearsay, Python and installed packages."""
-
-BUNDLED: Final = Path(__file__).parent / "bundled"
-"""The directory of the bundled systems.  Error messages treat its files as user code."""
-
-
-class UserCodeFailed(BadInput):
-    """The user's code has a bug that affects the whole run; the message says where and what."""
-
-
-class Raised(Exception):
-    """Wraps an exception (``__cause__``) from the user's code, and says where it was raised.
-
-    Attributes:
-        said: The message without the location: the exception's type and text.
-        is_mistake: True if this is a bug in the user's code, not a failure of the system.
-    """
-
-    def __init__(self, error: BaseException, place: str | None) -> None:
-        text = ": ".join(line.strip() for line in str(error).splitlines())
-        self.said: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
-        super().__init__(f"{self.said} ({place})" if place else self.said)
-        self.__cause__ = error
-        if isinstance(error, Exception):
-            # Library errors and decoding errors may come from a bad answer, not from a user's bug.
-            is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
-            self.is_mistake = is_plain and isinstance(error, MISTAKES)
-        else:
-            self.is_mistake = not isinstance(error, asyncio.CancelledError)
-
-
-def in_time(function: Callable[..., Answer], *arguments: object, seconds: float) -> Answer:
-    """Call ``function`` in a thread of its own and return its answer.
-
-    Raises:
-        Raised: The function raised any exception, or did not return within ``seconds``.
-    """
-    answers: list[Answer | Raised] = []
-
-    def work() -> None:
-        try:
-            answers.append(function(*arguments))
-        except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
-            answers.append(_raised(error, function))
-
-    thread = threading.Thread(target=work, name="user code", daemon=True)
-    thread.start()
-    thread.join(seconds)
-    if not answers:
-        late = TimeoutError(f"the function did not return within {seconds:g} s")
-        raise Raised(late, blocked_at(thread) or defined_at(function))
-    if isinstance(answers[0], Raised):
-        raise answers[0]
-    return answers[0]
 
 
 class UserThread:
@@ -129,7 +58,7 @@ class UserThread:
             try:
                 answer: _Answered[Answer] | Raised = _Answered(function(*arguments))
             except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
-                answer = _raised(error, function)
+                answer = raised_by(error, function)
             with suppress(RuntimeError):  # The run is over, and so is its event loop.
                 loop.call_soon_threadsafe(tell, answer)
 
@@ -210,7 +139,7 @@ class UserLoop:
         try:
             return _Answered(await function(*arguments))
         except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
-            return _raised(error, function)
+            return raised_by(error, function)
         finally:
             self._tasks.discard(task)
 
@@ -273,40 +202,3 @@ def logging_to(file: Path) -> Iterator[None]:
     finally:
         logging.lastResort = console
         handler.close()
-
-
-def blocked_at(thread: threading.Thread) -> str | None:
-    """Return the location of the user code that ``thread`` is executing, or ``None``."""
-    frame = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
-    calls: list[tuple[CodeType, int]] = []
-    while frame is not None:
-        calls.append((frame.f_code, frame.f_lineno))
-        frame = frame.f_back
-    return _innermost(reversed(calls))
-
-
-def defined_at(function: Callable[..., object]) -> str | None:
-    """Return the location where ``function`` is defined, or ``None`` if it is not user code."""
-    code = getattr(function, "__code__", None)
-    return None if code is None else _innermost([(code, code.co_firstlineno)])
-
-
-def _raised(error: BaseException, function: Callable[..., object]) -> Raised:
-    if isinstance(error, SyntaxError) and error.filename is not None:
-        return Raised(error, f"{error.filename}:{error.lineno}")
-    walked = traceback.walk_tb(error.__traceback__)
-    place = _innermost((frame.f_code, line) for frame, line in walked)
-    return Raised(error, place or defined_at(function))
-
-
-def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
-    """Return the innermost stack frame in user code as "FILE:LINE, in NAME", or ``None``.
-
-    ``calls`` are code objects with line numbers, the outermost first.
-    """
-    place = None
-    for code, line in calls:
-        is_user_code = not code.co_filename.startswith(("<", *_NOT_USER_CODE))
-        if is_user_code or Path(code.co_filename).parent == BUNDLED:
-            place = f"{code.co_filename}:{line}, in {code.co_name}"
-    return place

@@ -156,6 +156,8 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     allowed = MAY_IMPORT[rule] | {rule} | PURE_STANDARD_LIBRARY
     if _under(module, "hearsay.system_under_test"):
         allowed |= {NAMES}
+    else:
+        allowed |= {"hearsay.mistakes"}  # Whoever calls a user's code must be able to blame it.
     allowed |= SHELL_LIBRARY.get(module, frozenset())
     if any(_under(module, p) for p in IMPURE) and module not in PURE_INSIDE_HARNESS:
         allowed |= sys.stdlib_module_names

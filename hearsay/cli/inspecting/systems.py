@@ -13,8 +13,8 @@ from hearsay.cli.inspecting.catalogues import print_columns
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
+from hearsay.mistakes import BUNDLED
 from hearsay.systems.file import bundled_systems
-from hearsay.systems.user_code import BUNDLED
 
 
 @dataclass(frozen=True, slots=True)

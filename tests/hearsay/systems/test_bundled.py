@@ -9,10 +9,10 @@ import pytest
 
 from hearsay import Node
 from hearsay.errors import BadInput
+from hearsay.mistakes import Raised, in_time
 from hearsay.systems.file import bundled_systems, load_system
 from hearsay.systems.interface import programs
 from hearsay.systems.interface.settings import with_settings
-from hearsay.systems.user_code import Raised, in_time
 
 LINES_MAX = 150
 DRIVERS = {

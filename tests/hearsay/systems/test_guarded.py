@@ -26,6 +26,7 @@ from hearsay.histories.call import (
     Read,
     Write,
 )
+from hearsay.mistakes import UserCodeFailed
 from hearsay.systems import client as guarded_client
 from hearsay.systems import guarded as guarded_system
 from hearsay.systems import user_code
@@ -34,7 +35,6 @@ from hearsay.systems.first_calls import FIRST_CALLS
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
-from hearsay.systems.user_code import UserCodeFailed
 from tests.processes import python
 
 NODE = Node(name="n0", ports={"client": 1}, directory=Path())
