@@ -130,7 +130,7 @@ class UserSystem(Proxied, Damaged):
                 rng,
                 services=self._services,
                 opener=Openers(self._first_processes),
-                has_lines=system.messages_are_lines,
+                has_lines=system.messages == "lines",
             )
         except BaseException:
             self._release_ports()
@@ -177,7 +177,7 @@ class UserSystem(Proxied, Damaged):
             port.close()
 
     def cannot_suffer(self, condition: Condition) -> str | None:
-        if isinstance(condition, Lossy) and self.guarded.system.messages_are_lines:
+        if isinstance(condition, Lossy) and self.guarded.system.messages == "lines":
             return None
         return super().cannot_suffer(condition)
 

@@ -66,10 +66,10 @@ class Client:
 class Relay(System):
     def command(self, node):
         first = node.peers.get("n0", "")
-        return [sys.executable, str(Path(__file__).with_name("server.py")), str(node.port), first]
+        return [sys.executable, str(Path(__file__).with_name("server.py")), str(node.port()), first]
 
-    async def connect(self, host, port):
-        return Client(*await asyncio.open_connection(host, port))
+    async def connect(self, node):
+        return Client(*await asyncio.open_connection(node.host, node.port()))
 """
 
 SERVER = r"""

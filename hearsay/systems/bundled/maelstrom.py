@@ -114,7 +114,7 @@ def encode_step(step: Any) -> tuple[str, int, Any]:
 
 class Maelstrom(System):
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
-    messages_are_lines = True
+    messages = "lines"
     bin: str = ""
 
     @cached_property

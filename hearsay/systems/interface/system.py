@@ -6,14 +6,27 @@
 from __future__ import annotations
 
 import abc
-from collections.abc import Awaitable, Sequence
-from typing import Protocol, TypeAlias
+from collections.abc import Awaitable, Mapping, Sequence
+from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
 from hearsay.histories.call import Call, Outcome
+from hearsay.histories.cluster.event import Wait
+from hearsay.nemesis.proxy.messages import Multiplexed
+from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.systems.interface.node import Node
+
+if TYPE_CHECKING:
+    from hearsay.runs.options import RunOptions
 
 Refusal: TypeAlias = type[Exception] | str | int
 """An exception class or an error code that means that a call certainly took no effect."""
+
+Damage: TypeAlias = Literal["tear", "flip-bit", "wipe"]
+"""What ``System.damage`` does to the files of a node."""
+
+Reason: TypeAlias = str | Awaitable[str | None] | None
+Effect: TypeAlias = Evidence | Awaitable[Evidence | None] | None
 
 
 class Client(Protocol):
@@ -93,12 +106,21 @@ class System(abc.ABC):
             (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
-        messages_are_lines: True if each message between nodes is one line of text. Then ``--faults
-            lossy`` can lose, repeat and delay single messages.
-        grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
-            client gives up by itself at that limit, so that its own error gets into the history.
-        interleaves_transactions: False if transactions are executed one at a time.  Otherwise
-            clients send them in bursts, to make them conflict.
+        messages: How proxies can tell single messages apart.  With "lines", each message between
+            nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
+            "grpc" (without TLS), ``lossy`` and all faults of single RPCs work.  If a gRPC stream
+            carries many calls, give its parser, a ``Multiplexed``, instead.
+        smart_clients: True if a client reaches all nodes (``node.peers``), and chooses among them,
+            retries and times out by itself.  Each process then keeps one client, which is called
+            even while its node is down, and has a second more than ``--timeout`` to say what
+            happened.  After each call, set its attribute ``asked`` to the name of the node that
+            got the call.
+        never_blocks: True if no method of the system or of its clients ever blocks.  They then run
+            in Hearsay's own event loop, which saves two changes of thread for each call.  One that
+            blocks all the same stops the proxies, too.
+        failpoints: The faults that your nodes inject into themselves, through ``impose`` and
+            ``lift``: any of "clock", "disk" (full, slow, read-only, a failing sync), "power" and
+            "crash".  They replace Hearsay's own means, which rely on LD_PRELOAD and cover less.
         default_workload, default_nodes: The values that a run uses unless it names ``--workload``
             or ``--nodes``; ``None`` stands for Hearsay's own default.
     """
@@ -108,7 +130,10 @@ class System(abc.ABC):
     log_alarms: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ()
-    messages_are_lines: bool = False
+    messages: Literal["lines", "grpc"] | Multiplexed | None = None
+    smart_clients: bool = False
+    never_blocks: bool = False
+    failpoints: Sequence[str] = ()
     grace_ms: int = 0
     interleaves_transactions: bool = True
     default_workload: str | None = None
@@ -124,6 +149,15 @@ class System(abc.ABC):
         and ``--consistency-model`` overrule it.
         """
         return ""
+
+    def for_run(self, options: RunOptions) -> System:
+        """Return the system that makes one run; all the methods below are called on that one.
+
+        Override this to keep the state of one run, or to learn its ``options``, such as ``seed``
+        and ``operation_timeout_ms``.  It must be a plain ``def``.
+        """
+        del options
+        return self
 
     def command(self, node: Node) -> Sequence[str] | Awaitable[Sequence[str]]:
         """Return the program that runs ``node``, and its arguments.
@@ -185,7 +219,7 @@ class System(abc.ABC):
         del nodes
         return None
 
-    def unsettled(self, nodes: Sequence[Node]) -> str | Awaitable[str | None] | None:
+    def unsettled(self, nodes: Sequence[Node]) -> Reason:
         """Return a text that says why the system has not settled yet, or ``None`` if it has.
 
         Hearsay asks this repeatedly before the run and when all faults are healed, and makes the
@@ -193,6 +227,61 @@ class System(abc.ABC):
         ready.
         """
         del nodes
+        return None
+
+    def disconnected(self, nodes: Sequence[Node]) -> Reason:
+        """Return a text such as "n0 does not hear n1", or ``None`` if all nodes are in touch.
+
+        After all faults are healed, Hearsay waits for ``None`` before it expects calls to succeed.
+        By default it asks ``unsettled``.
+        """
+        return self.unsettled(nodes)
+
+    def waits(self, nodes: Sequence[Node]) -> Sequence[Wait] | Awaitable[Sequence[Wait]]:
+        """Say which node waits for which, for the diagnosis of a system that did not settle."""
+        del nodes
+        return ()
+
+    def summary(self, nodes: Sequence[Node]) -> str | Awaitable[str]:
+        """Describe the system once it has settled, for the report: "n0 leads term 3"."""
+        del nodes
+        return "every node serves"
+
+    def sources(self, nodes: Sequence[Node]) -> Mapping[str, str] | Awaitable[Mapping[str, str]]:
+        """Map the name of each node to that of the node from which it replicates, if it does.
+
+        Override this if replication runs in chains, so that faults can aim at places in them.
+        """
+        del nodes
+        return {}
+
+    def impose(self, node: Node, failpoint: Failpoint) -> Effect:
+        """Make the running ``node`` suffer ``failpoint``, of a group that ``failpoints`` names.
+
+        Return once it does, if you like with the ``Evidence``: "its clock is off by 3 s".  If the
+        node has ended, raise an ``OSError``, as a broken connection does.  A node may end of a
+        crash point, a power loss or a failing write; that is not counted against it.
+
+        If the node is paused, Hearsay does not wait for this method.  If it is down, the method is
+        not called: ``command`` finds the conditions that hold at a start in ``node.conditions``.
+        """
+        raise NotImplementedError
+
+    def lift(self, node: Node, failpoint: Failpoint) -> Effect:
+        """Undo one ``impose``; if you like, return the ``Evidence`` of what it did meanwhile."""
+        raise NotImplementedError
+
+    def damage(self, node: Node, how: Damage) -> Effect:
+        """Damage the files of ``node``, which is down; implement this or name ``files``.
+
+        "tear" leaves an unfinished write, "flip-bit" corrupts synced data, and "wipe" deletes all
+        data.  The node must then start again, and get what it lacks from the others.
+        """
+        raise NotImplementedError
+
+    def indispensable(self, node: Node, nodes: Sequence[Node]) -> Reason:
+        """Return why ``damage`` must not destroy data of ``node`` now; ``None`` if it may."""
+        del node, nodes
         return None
 
     def start(self, node: Node) -> object:
