@@ -14,7 +14,27 @@ from __future__ import annotations
 
 from typing import Final
 
-from hearsay.histories.call import Append
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.histories.call import Append, Micro, Read, Txn
+from hearsay.histories.formats.codecs.transactions import LISTS
+from hearsay.workloads.shapes import ELEMENTS
 from hearsay.workloads.transactional import TxnWorkload
 
-WORKLOAD: Final = TxnWorkload("append", Append)
+
+class ListAppend(TxnWorkload):
+    """Transactions of reads and appends."""
+
+    name = "append"
+    checkers = (TransactionChecker("append"),)
+    answers = {Txn: {Read: ELEMENTS, Append: None}}
+    codec = LISTS
+
+    @property
+    def spoilt_percent(self) -> int:
+        return self.refused_percent
+
+    def write(self, key: str, value: int) -> Micro:
+        return Append(key, value)
+
+
+WORKLOAD: Final = ListAppend()

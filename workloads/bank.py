@@ -11,17 +11,21 @@ Misses: stale snapshots, whose sum is right, too; and whole transfers that are l
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.bank import BankChecker
-from hearsay.checker.vacuity import VacuityChecker
-from hearsay.histories.call import Call, Read, Transfer, Txn
-from hearsay.histories.formats.codec import Codec
+from hearsay.histories.call import (
+    Call,
+    Read,
+    Transfer,
+    Txn,
+)
 from hearsay.histories.formats.codecs.banks import Banks
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -37,8 +41,9 @@ from hearsay.workloads.generators.combinators import UntilOk
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE
 
-STORE = "bank"
+STORE: Final = "bank"
 
 
 class Funds(Enum):
@@ -51,9 +56,13 @@ class Funds(Enum):
     """Initial balances come from the first read that covers all accounts; none may go negative."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BankOptions:
-    """The options of the bank workload."""
+class Bank(Workload):
+    """The bank workload."""
+
+    name = "bank"
+    answers = {Transfer: None, Txn: {Read: VALUE}}
+    codec = Banks()
+    acknowledged_min, concurrency_min = 50, 2
 
     accounts: int = option(8, "number of accounts", least=2)
     amount_max: int = option(10, "largest amount of a transfer; the smallest is 1", least=1)
@@ -66,65 +75,54 @@ class BankOptions:
         " balances, and none may go negative",
     )
 
-
-@dataclass(frozen=True, slots=True)
-class Bank:
-    """The bank workload."""
-
-    options: BankOptions = BankOptions()
-    name: str = "bank"
-    codec: Codec = Banks()
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        is_borrowed = self.funds is Funds.BORROWED
+        return (BankChecker(total=0, may_owe=True) if is_borrowed else BankChecker(),)
 
     def generator(self, rng: random.Random) -> Generator:
-        return Phases((*self._opening(), Transfers(self.options, draws_from(rng))))
+        return Phases((*self._opening(), Transfers(self, draws_from(rng))))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         del calls
-        return Phases((*self._opening(), read_all([_snapshot(self.options)])))
+        return Phases((*self._opening(), read_all([_snapshot(self)])))
 
     def _opening(self) -> Iterable[Generator]:
         """Yield generators that each transfer the amount 0, so that all accounts exist."""
-        first, *others = _accounts(self.options)
+        first, *others = _accounts(self)
         for account in others:
             yield UntilOk(Repeat(once(Transfer(STORE, first, account, 0))))
-
-    def checkers(self) -> tuple[Checker, ...]:
-        is_borrowed = self.options.funds is Funds.BORROWED
-        return (
-            BankChecker(total=0, may_owe=True) if is_borrowed else BankChecker(),
-            VacuityChecker(acknowledged_min=50, concurrency_min=2),
-        )
 
 
 @dataclass(frozen=True, slots=True)
 class Transfers:
     """Generates an endless mix of transfers and of transactions that read all accounts."""
 
-    options: BankOptions
+    workload: Bank
     draws: Draws
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         number, draws = draw(self.draws)
-        call: Call = _snapshot(self.options)
-        if (number >> 32) % 100 >= self.options.snapshots_percent:
-            accounts = _accounts(self.options)
+        call: Call = _snapshot(self.workload)
+        if (number >> 32) % 100 >= self.workload.snapshots_percent:
+            accounts = _accounts(self.workload)
             source = number % len(accounts)
             target = (source + 1 + (number >> 16) % (len(accounts) - 1)) % len(accounts)
-            amount = 1 + (number >> 48) % self.options.amount_max
+            amount = 1 + (number >> 48) % self.workload.amount_max
             call = Transfer(STORE, accounts[source], accounts[target], amount)
-        return Invoke(context.free[0], call), Transfers(self.options, draws)
+        return Invoke(context.free[0], call), Transfers(self.workload, draws)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
 
 
-def _accounts(options: BankOptions) -> tuple[str, ...]:
+def _accounts(options: Bank) -> tuple[str, ...]:
     return tuple(f"a{number}" for number in range(options.accounts))
 
 
-def _snapshot(options: BankOptions) -> Txn:
+def _snapshot(options: Bank) -> Txn:
     return Txn(STORE, tuple(map(Read, _accounts(options))))
 
 

@@ -1,46 +1,140 @@
-"""The interface of a workload: its calls and its checkers."""
+"""The base class of all workloads, stock and users' alike."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
-from typing import Protocol
+from collections.abc import Iterable, Sequence
+from itertools import islice
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Final
 
-from hearsay.checker.base import Checker
-from hearsay.histories.call import Call
+from hearsay.checker.base import Checker, Model
+from hearsay.checker.functions import CheckerFunction
+from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
-from hearsay.workloads.generators.base import Generator
+from hearsay.histories.formats.codecs.any import AnyCodec
+from hearsay.workloads.generators.base import (
+    Calls,
+    EachWorker,
+    Generator,
+    Limit,
+    Phases,
+    Repeat,
+    once,
+)
+from hearsay.workloads.generators.combinators import UntilOk
+from hearsay.workloads.shapes import Answers
+
+FINAL_CALLS_MAX: Final = 10_000
+FINAL_TRIES_MAX: Final = 3
 
 
-class Workload(Protocol):
-    """Everything about one kind of test, for live and simulated runs alike.
+class Workload:
+    """One kind of test: the calls that clients make, and how their answers are judged.
 
-    A workload is an immutable dataclass. It does not translate replies and timeouts into outcomes:
-    ``client.outcome_of`` does that for all workloads.
+    Write ``calls`` or ``generator``, and give it a ``model``, ``checkers`` or both::
+
+        class Names(Workload):
+            name = "names"
+            model = Directory()
+            checkers = (lists_are_sorted,)
+            answers = {Create: bool, ListNames: list[str]}
+            letters: str = "abcde"
+
+            def calls(self, rng):
+                while True:
+                    yield rng.choice([Create(rng.choice(self.letters)), ListNames()])
+
+            def final_calls(self):
+                return [ListNames()]
+
+    List it in your system, ``workloads = (Names(),)``, or name it with ``--workload
+    names.py:Names``.  ``hearsay workloads --system names.py`` prints it, with its docstring.
+
+    An attribute that your class declares with a type and a value is an option: ``--option
+    letters=xyz`` changes it on a copy, before any method is called.  See also ``option``.
+
+    A method that raises or does not return ends the run with exit code 2 and your line.
+
+    Attributes:
+        name: The name for ``--workload`` and for the folder of its runs: letters, digits, "-" and
+            "_".  By default the name of the class, such as "job-queue" for ``JobQueue``.
+        model: A ``Model``: the history must be linearizable for it, or satisfy ``--condition``.
+            Like ``checkers``, it may be a property that depends on options.
+        checkers: Functions that take the ``History`` and yield or return its anomalies; see
+            ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
+            *valid* if some answer showed something, and *inconclusive* otherwise.
+        answers: Maps a class of calls to the type of ``answer`` in ``Ok((answer,))``, such as
+            ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
+            An answer of another shape is a mistake of the client, and ends the run with exit code
+            2.  The answers to calls that are not listed may have any shape.
+        first_read: A call that changes nothing.  A live run repeats it until it is answered, and
+            only then begins, so that the client is seen to answer for an empty system.
+        acknowledged_min: A run is inconclusive if fewer calls were answered.
+        observed_min: A run is inconclusive if fewer answers showed something.
+        concurrency_min: A run is inconclusive if never that many calls were in flight at once.
     """
 
-    @property
-    def name(self) -> str: ...
+    if TYPE_CHECKING:  # A subclass may make each of these a property.
 
-    @property
-    def options(self) -> object:
-        """Return the options: a frozen dataclass whose fields are made by ``options.option``."""
+        @property
+        def model(self) -> Model[Any] | None: ...
 
-    @property
-    def codec(self) -> Codec:
-        """Return the ``Codec`` in which other tools, such as Jepsen, write this test's calls."""
+        @property
+        def checkers(self) -> Sequence[Checker | CheckerFunction]: ...
+
+        @property
+        def answers(self) -> Answers: ...
+
+        @property
+        def observed_min(self) -> int: ...
+
+    else:
+        model = None
+        checkers = ()
+        answers = MappingProxyType({})
+        observed_min = 1
+
+    name: str = "workload"
+    first_read: Call | None = None
+    acknowledged_min: int = 1
+    concurrency_min: int = 1
+    codec: Codec = AnyCodec()
+    """The way in which other tools, such as Jepsen, write this workload's calls."""
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        if "name" not in vars(cls):
+            kind: Any = cls
+            cls.name = function_name(kind)
+
+    def calls(self, rng: random.Random) -> Iterable[Call]:
+        """Yield the calls of the run; draw every random choice from ``rng``.
+
+        Each call goes to the client that has been idle longest, at the pace of ``--rate``.  The run
+        ends after ``--time``, or earlier if the calls end.
+        """
+        raise NotImplementedError
 
     def generator(self, rng: random.Random) -> Generator:
-        """Return the endless generator of the main phase; all randomness comes from ``rng``.
+        """Return a generator made of ``hearsay.generators``, in the place of ``calls``.
 
-        Most workloads write no value twice to a key, so that a read reveals which write it saw. The
-        others say so in their module docstring.
+        Write this if you need phases or pauses, clients with different jobs, or calls that depend
+        on earlier answers.
         """
+        return Calls(self.calls(rng))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
-        """Return the generator of the final reads, which are made after all faults were healed.
+    def final_calls(self) -> Iterable[Call]:
+        """Return the calls that show what has survived, once all faults are healed.
 
-        ``calls`` are all calls of the run so far, oldest first.
+        Every client makes all of them, in order, and tries each up to three times.  The first one
+        is also used to find out whether the system has recovered.  At most 10,000 are taken.
         """
+        return ()
 
-    def checkers(self) -> tuple[Checker, ...]: ...
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        """Return a generator in the place of ``final_calls``, given the run's calls so far."""
+        del calls
+        last = islice(self.final_calls(), FINAL_CALLS_MAX)
+        tries = (UntilOk(Limit(FINAL_TRIES_MAX, Repeat(once(call)))) for call in last)
+        return EachWorker(Phases(tuple(tries)))

@@ -14,27 +14,29 @@ messages.
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Add, Call, Read
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.containers import Sets
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import Duplicates, MixOptions, keyed_calls, keys_of, reads_and
+from hearsay.workloads.keyed import Duplicates, keys_of
 from hearsay.workloads.options import option
+from hearsay.workloads.sets_full import SetFull
+from hearsay.workloads.shapes import ELEMENTS
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BroadcastOptions:
-    """The options of broadcast, in which each message is an element that is added to a set."""
+class Broadcast(Workload):
+    """The broadcast workload: each message is an element added to one of the sets k0, k1 ..."""
+
+    name = "broadcast"
+    answers = {Read: ELEMENTS, Add: None}
+    codec = Sets()
+    acknowledged_min, observed_min, concurrency_min = 50, 10, 2
 
     reads_percent: int = option(40, "percentage of reads", most=100)
     calls_per_set: int = option(400, "number of calls on a set before a new set is used", least=1)
@@ -42,33 +44,18 @@ class BroadcastOptions:
         Duplicates.FORBIDDEN, "checker's rule for messages that one read lists more than once"
     )
 
-
-@dataclass(frozen=True, slots=True)
-class Broadcast:
-    """The broadcast workload: each message is an element added to one of the sets k0, k1 ..."""
-
-    options: BroadcastOptions = BroadcastOptions()
-    name: str = "broadcast"
-    codec: Codec = Sets()
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (SetFullChecker(may_repeat=self.duplicates is Duplicates.ALLOWED),)
 
     def generator(self, rng: random.Random) -> Generator:
-        mix = MixOptions(
-            keys_active=1,
-            ops_per_key=self.options.calls_per_set,
-            concurrency_per_key_max=1000,
-            reads_percent=self.options.reads_percent,
-        )
-        call = reads_and(lambda key, _: Add(key.name, key.unique))
-        return keyed_calls(mix, partial(call, mix), draws_from(rng))
+        one_set = SetFull()
+        one_set.keys_active, one_set.ops_per_key = 1, self.calls_per_set
+        one_set.reads_percent = self.reads_percent
+        return one_set.generator(rng)
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_all(map(Read, keys_of(calls)), may_lag=True)
-
-    def checkers(self) -> tuple[Checker, ...]:
-        return (
-            SetFullChecker(may_repeat=self.options.duplicates is Duplicates.ALLOWED),
-            VacuityChecker(acknowledged_min=50, observed_min=10, concurrency_min=2),
-        )
 
 
 WORKLOAD: Final = Broadcast()

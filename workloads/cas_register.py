@@ -11,52 +11,38 @@ Checking is also slower, so each key gets fewer calls.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
-from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Write
-from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyDistribution, KeyedWorkload, pick
+from hearsay.workloads.keyed import Key, KeyDistribution, pick
 from hearsay.workloads.options import option
-from hearsay.workloads.register import RegisterOptions, register_call
+from hearsay.workloads.register import Register
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CasRegisterOptions(RegisterOptions):
-    """The options of cas-register. By default most calls are compare-and-sets on a few values."""
+class CasRegisterWorkload(Register):
+    """Mostly compare-and-sets, on a few values."""
 
-    reads_percent: int = option(25, "percentage of reads", most=100)
-    writes_percent: int = option(
-        30, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
-    )
-    ops_per_key: int = option(60, "number of calls on a key before a new key is used", least=1)
+    name = "cas-register"
+
+    reads_percent, writes_percent, ops_per_key = 25, 30, 60
     values: int = option(5, "number of different values that are written", least=1, most=1000)
     value_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of the written values"
     )
 
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        rest = number // 100
+        value = 1 + pick(self.value_distribution, self.values, rest)
+        match super().call(key, process, number):
+            case Write(key=name):
+                return Write(name, value)
+            case CompareAndSet(key=name, expected=seen):
+                # Half of these expect the value seen last; otherwise hardly any would succeed.
+                guess, wild = 1 + rest // self.values % self.values, rest // self.values**2 % 2
+                return CompareAndSet(name, guess if wild else seen, value)
+            case call:
+                return call
 
-def _call(options: CasRegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    rest = number // 100
-    value = 1 + pick(options.value_distribution, options.values, rest)
-    match register_call(options, key, process, number):
-        case Write(key=name):
-            return Write(name, value)
-        case CompareAndSet(key=name, expected=seen):
-            # Half of these calls expect the value seen last; otherwise hardly any would succeed.
-            guess, wild = 1 + rest // options.values % options.values, rest // options.values**2 % 2
-            return CompareAndSet(name, guess if wild else seen, value)
-        case call:
-            return call
 
-
-WORKLOAD: Final = KeyedWorkload(
-    name="cas-register",
-    options=CasRegisterOptions(),
-    call=_call,
-    objects=Registers(),
-    judges=(LinearizabilityChecker(CasRegister()),),
-)
+WORKLOAD: Final = CasRegisterWorkload()

@@ -1,13 +1,18 @@
-"""All workloads by name, with their descriptions and options."""
+"""The stock workloads by name; the description, options and checkers of any workload."""
 
 from __future__ import annotations
 
-import dataclasses
+import inspect
 from collections.abc import Iterable, Iterator, Mapping
 from importlib import import_module
+from itertools import chain, count
 from types import MappingProxyType, ModuleType
 from typing import Final, cast
 
+from hearsay.checker.base import Checker
+from hearsay.checker.functions import FunctionChecker
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
 from hearsay.workloads.errors import BadOption, UnknownWorkload
@@ -76,20 +81,19 @@ def _module(name: str) -> ModuleType:
     return import_module(f"hearsay.workloads.{_MODULES[name]}")
 
 
-def workload(name: str, settings: Mapping[str, Setting] | None = None) -> Workload:
-    """Return the workload called ``name``, with ``settings`` overriding its default options.
+def workload(which: str | Workload, settings: Mapping[str, Setting] | None = None) -> Workload:
+    """Return a workload, or the stock one of that name, with ``settings`` applied to its options.
 
     Raises:
         UnknownWorkload: No workload has that name.
         BadOption: The workload has no such option, or the option cannot have that value.
     """
-    chosen, given = _named(name), settings or {}
-    known = {one.name: one for one in options(name)}
-    for foreign in sorted(given.keys() - known.keys()):
-        raise BadOption(foreign, f"unknown option; {name} has {', '.join(known)}")
+    chosen, given = _find(which), settings or {}
+    known = [one.name for one in options(chosen)] if given else []
+    for foreign in sorted(given.keys() - known):
+        raise BadOption(foreign, f"unknown option; {chosen.name} has {', '.join(known)}")
     clients(given)
-    configured = with_settings(chosen.options, given)
-    return dataclasses.replace(chosen, options=configured)  # type: ignore[type-var]  # A dataclass.
+    return with_settings(chosen, given, Workload)
 
 
 def clients(settings: Mapping[str, Setting]) -> ClientOptions:
@@ -101,49 +105,90 @@ def clients(settings: Mapping[str, Setting]) -> ClientOptions:
     return with_settings(CLIENTS, settings)
 
 
-def about(name: str) -> str:
+def is_stock(chosen: Workload) -> bool:
+    """Return whether the class of a workload is one of Hearsay's."""
+    return type(chosen).__module__.startswith("hearsay.workloads.")
+
+
+def about(which: str | Workload) -> str:
     """Return what a workload does, finds and misses; the first line is a summary.
 
     Raises:
         UnknownWorkload: No workload has that name.
     """
-    return _module(_named(name).name).__doc__ or ""
+    chosen = _find(which)
+    text = _module(chosen.name).__doc__ if is_stock(chosen) else type(chosen).__doc__
+    return inspect.cleandoc(text or f"The workload {type(chosen).__name__}.")
 
 
-def options(name: str) -> tuple[Option, ...]:
+def options(which: str | Workload) -> tuple[Option, ...]:
     """Return all options of a workload; those that every workload has come last.
 
     Raises:
         UnknownWorkload: No workload has that name.
+        BadOption: One of its options has the name of one that every workload has.
     """
-    return (*options_of(_named(name).options), *options_of(CLIENTS))
+    own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
+    for name in sorted({one.name for one in own} & {one.name for one in shared}):
+        raise BadOption(name, "every workload has this option already; give yours another name")
+    return (*own, *shared)
 
 
-def settings(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
-    """Parse "NAME=VALUE" texts as options of the workload ``name``.
+def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
+    """Parse "NAME=VALUE" texts as options of a workload.
 
-    If ``name`` is ``None``, accept only the options that all workloads share.
+    If ``which`` is ``None``, accept only the options that all workloads share.
 
     Raises:
         UnknownWorkload: No workload has that name.
         BadOption: The workload has no such option, or the option cannot have that value.
     """
-    if name is None:
+    if which is None:
         return settings_of(texts, options_of(CLIENTS), "every workload")
-    chosen = settings_of(texts, options(name), name)
-    workload(name, chosen)
-    return chosen
+    return settings_of(texts, options(which), _find(which).name)
 
 
-def is_judged_by(name: str, setting: str) -> bool:
-    """Return whether the option ``setting`` affects how workload ``name`` checks histories."""
-    option = next(option for option in options(name) if option.name == setting)
-    values = option.words or (option.least, option.most)
-    first, *others = [workload(name, {setting: value}) for value in values]
-    return any((one.codec, one.checkers()) != (first.codec, first.checkers()) for one in others)
+def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
+    """Return the checkers of a workload: that of its model, its own, and that it did enough."""
+    judges: list[Checker] = [] if chosen.model is None else [LinearizabilityChecker(chosen.model)]
+    for each in chosen.checkers:
+        if not callable(each):
+            judges.append(each)
+            continue
+        # Verdicts are filed by name, so one would hide another of the same name.
+        taken = {*_CHECKS_OF_RUNS, *(judge.name for judge in judges)}
+        name = getattr(each, "__name__", type(each).__name__)
+        names = chain([name], (f"{name}-{number}" for number in count(2)))
+        judges.append(FunctionChecker(next(one for one in names if one not in taken), each))
+    enough = VacuityChecker(
+        acknowledged_min=chosen.acknowledged_min,
+        observed_min=chosen.observed_min,
+        concurrency_min=chosen.concurrency_min,
+    )
+    return (*judges, enough)
 
 
-def _named(name: str) -> Workload:
-    if name not in WORKLOADS:
-        raise UnknownWorkload(name, WORKLOADS)
-    return WORKLOADS[name]
+_CHECKS_OF_RUNS: Final = (
+    *("vacuity", "answers", "liveness", "faults", "raft", "availability", "backlog"),
+    *("linearizable", "sequential", "regular", "safe"),
+)
+
+
+def is_judged_by(chosen: Workload, setting: str) -> bool:
+    """Return whether the option ``setting`` may affect how a workload checks histories."""
+    if setting in (one.name for one in options_of(CLIENTS)):
+        return False
+    if not is_stock(chosen):
+        return True
+    option = next(option for option in options(chosen) if option.name == setting)
+    values = option.words or option.bounds or ()
+    first, *others = [all_checkers(workload(chosen, {setting: value})) for value in values]
+    return any(one != first for one in others)
+
+
+def _find(which: str | Workload) -> Workload:
+    if isinstance(which, Workload):
+        return which
+    if which not in WORKLOADS:
+        raise UnknownWorkload(which, WORKLOADS)
+    return WORKLOADS[which]

@@ -15,14 +15,25 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.by_workload.causal import CausalChecker
-from hearsay.histories.call import Write
+from hearsay.histories.call import Call, Read, Write
 from hearsay.histories.formats.codecs.registers import Registers
-from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
+from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.workloads.shapes import VALUE
 
-WORKLOAD: Final = KeyedWorkload(
-    name="causal",
-    options=MixOptions(keys_active=3, ops_per_key=100, reads_percent=60),
-    call=reads_and(lambda key, _: Write(key.name, key.unique)),
-    objects=Registers(),
-    judges=(CausalChecker(),),
-)
+
+class Causal(MixedWorkload):
+    """Reads, and writes of values that never recur."""
+
+    name = "causal"
+    checkers = (CausalChecker(),)
+    answers = {Read: VALUE, Write: None}
+    codec = Registers()
+
+    keys_active, ops_per_key, reads_percent = 3, 100, 60
+
+    def update(self, key: Key, number: int) -> Call:
+        del number
+        return Write(key.name, key.unique)
+
+
+WORKLOAD: Final = Causal()

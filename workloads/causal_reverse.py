@@ -15,13 +15,15 @@ from typing import Final
 
 from hearsay.checker.by_workload.orders import CausalReverseChecker
 from hearsay.histories.formats.codecs.orders import Presence
-from hearsay.workloads.keyed import KeyedWorkload
-from hearsay.workloads.long_fork import LongForkOptions, group_call
+from hearsay.workloads.long_fork import LongFork
 
-WORKLOAD: Final = KeyedWorkload(
-    name="causal-reverse",
-    options=LongForkOptions(),
-    call=group_call,
-    objects=Presence(),
-    judges=(CausalReverseChecker(),),
-)
+
+class CausalReverse(LongFork):
+    """The calls of long-fork, judged by real time."""
+
+    name = "causal-reverse"
+    checkers = (CausalReverseChecker(),)
+    codec = Presence()
+
+
+WORKLOAD: Final = CausalReverse()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
@@ -29,7 +28,6 @@ class Retries(Enum):
     EXACTLY_ONCE = "exactly-once"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
 class ClientOptions:
     """The behavior of clients.
 

@@ -10,41 +10,50 @@ or not, so they can hide some lost or repeated increments.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
 
+from hearsay.checker.base import Checker, Model
 from hearsay.checker.by_workload.counter import CounterChecker
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.counter import Counter
-from hearsay.histories.call import Call, Increment, Read
+from hearsay.histories.call import (
+    Call,
+    Increment,
+    Read,
+)
 from hearsay.histories.formats.codecs.counters import Counters
-from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import ConvergentOptions, Key, KeyedWorkload
+from hearsay.workloads.keyed import (
+    ConvergentWorkload,
+    Key,
+)
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE, Shape, is_single
+
+SUM: Final = Shape("sum", "the sum after the increment, if known", is_single, may_lack=True)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CounterOptions(ConvergentOptions):
-    """The options of counters."""
+class CounterWorkload(ConvergentWorkload):
+    """Reads, and increments by 1 to 5."""
 
+    name = "counter"
+    answers = {Read: VALUE, Increment: SUM}
+    codec = Counters()
+
+    ops_per_key = 100
     decrements_percent: int = option(0, "percentage of increments that are negative", most=100)
 
+    @property
+    def model(self) -> Model[Any] | None:
+        return None if self.converges else Counter()
 
-def _call(options: CounterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del process
-    if number % 100 < options.reads_percent:
-        return Read(key.name)
-    is_negative = number // 100 % 100 < options.decrements_percent
-    by = 1 + number % 5
-    return Increment(key.name, -by if is_negative else by)
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (CounterChecker(),) if self.converges else ()
+
+    def update(self, key: Key, number: int) -> Call:
+        is_negative = number // 100 % 100 < self.decrements_percent
+        by = 1 + number % 5
+        return Increment(key.name, -by if is_negative else by)
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="counter",
-    options=CounterOptions(ops_per_key=100),
-    call=_call,
-    objects=Counters(),
-    judges=lambda options: (
-        CounterChecker() if options.converges else LinearizabilityChecker(Counter()),
-    ),
-)
+WORKLOAD: Final = CounterWorkload()

@@ -10,7 +10,7 @@ Misses: everything about what the system stores; for that, use --workload regist
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Final
 
 from hearsay.checker.by_workload.echo import EchoChecker
@@ -19,25 +19,25 @@ from hearsay.histories.formats.codecs.echoes import Echoes
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.shapes import VALUE
 
 
-def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del options, process, number
-    return Txn(key.name, (Write(key.name, key.unique), Read(key.name)))
+class Echo(KeyedWorkload):
+    """Transactions that write a value and read it back."""
+
+    name = "echo"
+    checkers = (EchoChecker(),)
+    answers = {Txn: {Write: None, Read: VALUE}}
+    codec = Echoes()
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process, number
+        return Txn(key.name, (Write(key.name, key.unique), Read(key.name)))
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        del calls
+        return read_all([Txn("last", (Write("last", 1), Read("last")))])
 
 
-def _last(calls: Iterable[Call]) -> Generator:
-    """Return the generator of the final phase: every worker makes one more echo."""
-    del calls
-    return read_all([Txn("last", (Write("last", 1), Read("last")))])
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="echo",
-    options=KeyOptions(),
-    call=_call,
-    objects=Echoes(),
-    judges=(EchoChecker(),),
-    last=_last,
-)
+WORKLOAD: Final = Echo()

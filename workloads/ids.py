@@ -12,48 +12,40 @@ wrong order (--workload counter finds all of these).
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from itertools import repeat
 from typing import Final
 
-from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.unique_ids import UniqueIdsChecker
-from hearsay.checker.vacuity import VacuityChecker
-from hearsay.histories.call import Call, GenerateId
-from hearsay.histories.formats.codec import Codec
+from hearsay.histories.call import (
+    Call,
+    GenerateId,
+)
 from hearsay.histories.formats.codecs.counters import Identifiers
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import EachWorker, Generator, Repeat, once
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import Shape
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class IdOptions:
-    """The options of the workload that requests unique identifiers."""
+class Ids(Workload):
+    """The unique-ids workload."""
+
+    name = "unique-ids"
+    checkers = (UniqueIdsChecker(),)
+    answers = {GenerateId: Shape("id", "a number, a text or a list of them", lambda _: True)}
+    codec = Identifiers()
+    acknowledged_min, concurrency_min = 20, 2
 
     final_ids: int = option(5, "number of IDs that each client requests at the end", least=1)
 
-
-@dataclass(frozen=True, slots=True)
-class Ids:
-    """The unique-ids workload."""
-
-    options: IdOptions = IdOptions()
-    name: str = "unique-ids"
-    codec: Codec = Identifiers()
-
-    def generator(self, rng: random.Random) -> Generator:
+    def calls(self, rng: random.Random) -> Iterable[Call]:
         del rng  # All calls are alike.
-        return Repeat(once(GenerateId("ids")))
+        return repeat(GenerateId("ids"))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         del calls
-        return EachWorker(Repeat(once(GenerateId("ids")), self.options.final_ids))
-
-    def checkers(self) -> tuple[Checker, ...]:
-        return (
-            UniqueIdsChecker(),
-            VacuityChecker(acknowledged_min=20, concurrency_min=2),
-        )
+        return EachWorker(Repeat(once(GenerateId("ids")), self.final_ids))
 
 
 WORKLOAD: Final = Ids()

@@ -21,23 +21,28 @@ from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.histories.call import Append, Call, Read, Txn
 from hearsay.histories.formats.codecs.transactions import LISTS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.shapes import ELEMENTS
 
 
 def _look(key: str) -> tuple[Read, Read]:
     return Read(f"{key}.a"), Read(f"{key}.b")
 
 
-def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del options, process
-    cell = _look(key.name)[number % 2].key
-    return Txn(key.name, (*_look(key.name), Append(cell, key.unique)))
+class Insert(KeyedWorkload):
+    """Transactions that read both cells of a key and append to one."""
+
+    name = "insert"
+    checkers = (InsertChecker(),)
+    answers = {Txn: {Read: ELEMENTS, Append: None}}
+    codec = LISTS
+
+    keys_active, ops_per_key = 3, 4
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process
+        cell = _look(key.name)[number % 2].key
+        return Txn(key.name, (*_look(key.name), Append(cell, key.unique)))
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="insert",
-    options=KeyOptions(keys_active=3, ops_per_key=4),
-    call=_call,
-    objects=LISTS,
-    judges=(InsertChecker(),),
-)
+WORKLOAD: Final = Insert()

@@ -14,12 +14,21 @@ writes across logs (G0), which Kafka allows; --workload log finds those.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import random
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.histories.call import Call, Indeterminate, Ok, Poll, Send, Txn
+from hearsay.histories.call import (
+    Call,
+    Indeterminate,
+    Ok,
+    Poll,
+    Send,
+    Txn,
+)
 from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
@@ -30,7 +39,24 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, MixOptions, keys_of
+from hearsay.workloads.keyed import (
+    Key,
+    KeyedCalls,
+    MixedWorkload,
+    keys_of,
+)
+from hearsay.workloads.shapes import Shape, is_list
+
+OFFSET: Final = Shape(
+    "offset",
+    "the offset of the element, or None if it is not known",
+    lambda offset: offset is None or type(offset) is int,
+)
+MESSAGES: Final = Shape(
+    "[offset, element, offset, element, ...]",
+    "the messages from the offset start on, in one flat list",
+    lambda it: is_list(it) and len(it or ()) % 2 == 0 and {*map(type, (it or ())[::2])} <= {int},
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,23 +97,27 @@ class Consumers:
         return Consumers(inner, offsets)
 
 
-def _call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del process
-    polls = number % 100 < options.reads_percent
-    return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique),))
+class Kafka(MixedWorkload):
+    """Transactions of one step, which sends a message or polls a log."""
+
+    name = "kafka"
+    checkers: Sequence[Checker] = (KafkaChecker(),)
+    answers = {Txn: {Send: OFFSET, Poll: MESSAGES}}
+    codec = Logs()
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process
+        polls = number % 100 < self.reads_percent
+        return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique),))
+
+    def generator(self, rng: random.Random) -> Generator:
+        inner = super().generator(rng)
+        assert isinstance(inner, KeyedCalls)
+        return Consumers(inner)
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        """Return the final reads: every log is polled at every node, from offset 0 to its end."""
+        return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=True)
 
 
-def poll_all(calls: Iterable[Call]) -> Generator:
-    """Return the final reads: every log is polled at every node, from offset 0 to its end."""
-    return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=True)
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="kafka",
-    options=MixOptions(),
-    call=_call,
-    objects=Logs(),
-    judges=(KafkaChecker(),),
-    around=Consumers,
-    last=poll_all,
-)
+WORKLOAD: Final = Kafka()

@@ -8,14 +8,11 @@ however long the run.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from functools import partial
-from typing import Final, Generic, TypeAlias, TypeVar, assert_never
+from typing import Final, assert_never
 
-from hearsay.checker.base import Checker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -27,8 +24,8 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.op import ProcessId
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -52,9 +49,24 @@ class KeyDistribution(Enum):
     """The first of the keys in use gets 80% of the calls."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KeyOptions:
-    """The options that spread calls over keys."""
+class Promise(Enum):
+    """The consistency that an object promises to its readers."""
+
+    LINEARIZABLE = "linearizable"
+    EVENTUAL = "eventual"
+
+
+class Duplicates(Enum):
+    """The rule for elements that a system delivers more than once."""
+
+    FORBIDDEN = "forbidden"
+    ALLOWED = "allowed"
+
+
+class KeyedWorkload(Workload):
+    """A workload of single calls on independent objects, the keys k0, k1 ..."""
+
+    acknowledged_min, concurrency_min = 50, 2
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
@@ -68,46 +80,45 @@ class KeyOptions:
         """Return whether only eventual consistency is required, so that reads may be stale."""
         return False
 
+    @property
+    def observed_min(self) -> int:
+        # A test for convergence may have no observations other than its final reads.
+        return 1 if self.converges else 10
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MixOptions(KeyOptions):
-    """The options of a mixture of reads and one other kind of call."""
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        """Return the next call of a process on a key; ``number`` is random, in 0 .. 2**32 - 1."""
+        raise NotImplementedError
+
+    def generator(self, rng: random.Random) -> Generator:
+        keys = tuple(map(_fresh, range(self.keys_active)))
+        return KeyedCalls(self, keys, self.keys_active, draws_from(rng))
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        return read_all(_reads_of(calls), may_lag=self.converges)
+
+
+class MixedWorkload(KeyedWorkload):
+    """A mixture of reads and of the calls that ``update`` makes."""
 
     reads_percent: int = option(40, "percentage of reads", most=100)
 
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process
+        return Read(key.name) if number % 100 < self.reads_percent else self.update(key, number)
 
-class Promise(Enum):
-    """The consistency that an object promises to its readers."""
-
-    LINEARIZABLE = "linearizable"
-    EVENTUAL = "eventual"
+    def update(self, key: Key, number: int) -> Call:
+        """Return the next call that changes ``key``; ``number`` is random."""
+        raise NotImplementedError
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConvergentOptions(MixOptions):
-    """The options of workloads that can be checked for linearizability or eventual consistency."""
+class ConvergentWorkload(MixedWorkload):
+    """A workload that can be checked for linearizability or for eventual consistency."""
 
     consistency: Promise = option(Promise.LINEARIZABLE, "consistency that reads must have")
 
     @property
     def converges(self) -> bool:
         return self.consistency is Promise.EVENTUAL
-
-
-class Duplicates(Enum):
-    """The rule for elements that a system delivers more than once."""
-
-    FORBIDDEN = "forbidden"
-    ALLOWED = "allowed"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SetOptions(ConvergentOptions):
-    """The options of sets."""
-
-    duplicates: Duplicates = option(
-        Duplicates.FORBIDDEN, "checker's rule for elements that one read lists more than once"
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,16 +141,11 @@ class Key:
         return self.calls + 1
 
 
-MakeCall: TypeAlias = Callable[[Key, ProcessId, int], Call]
-"""Makes the next call of a process on a key; the int is a random number in 0 .. 2**32 - 1."""
-
-
 @dataclass(frozen=True, slots=True)
 class KeyedCalls:
-    """An endless generator: it picks one of the active ``keys`` and asks ``make`` for a call."""
+    """An endless generator: it picks one of the active ``keys``; the workload makes the call."""
 
-    options: KeyOptions
-    make: MakeCall
+    workload: KeyedWorkload
     keys: tuple[Key, ...]
     next_number: int
     draws: Draws
@@ -148,15 +154,15 @@ class KeyedCalls:
         if not context.free:
             return PENDING, self
         number, draws = draw(self.draws)
-        start = pick(self.options.key_distribution, len(self.keys), number & _LOW)
+        start = pick(self.workload.key_distribution, len(self.keys), number & _LOW)
         for step in range(len(self.keys)):
             at = (start + step) % len(self.keys)
-            if self.keys[at].in_flight < self.options.concurrency_per_key_max:
+            if self.keys[at].in_flight < self.workload.concurrency_per_key_max:
                 break
         else:
             return PENDING, self
         key = self.keys[at]
-        call = self.make(key, context.free[0], number >> 32)
+        call = self.workload.call(key, context.free[0], number >> 32)
         after = Key(key.name, key.calls + 1, key.in_flight + 1, key.observed)
         return Invoke(context.free[0], call), self._with(at, after, draws)
 
@@ -169,17 +175,11 @@ class KeyedCalls:
 
     def _with(self, at: int, key: Key, draws: Draws) -> KeyedCalls:
         next_number = self.next_number
-        if key.calls == self.options.ops_per_key:
+        if key.calls == self.workload.ops_per_key:
             key = _fresh(next_number)
             next_number += 1
         keys = (*self.keys[:at], key, *self.keys[at + 1 :])
-        return KeyedCalls(self.options, self.make, keys, next_number, draws)
-
-
-def keyed_calls(options: KeyOptions, make: MakeCall, draws: Draws) -> KeyedCalls:
-    """Return an endless generator of the calls that ``make`` builds, on keys k0, k1 ..."""
-    keys = tuple(map(_fresh, range(options.keys_active)))
-    return KeyedCalls(options, make, keys, options.keys_active, draws)
+        return KeyedCalls(self.workload, keys, next_number, draws)
 
 
 def pick(distribution: KeyDistribution, count: int, number: int) -> int:
@@ -225,75 +225,6 @@ def _reads_of(calls: Iterable[Call]) -> tuple[Call, ...]:
 _LOW: Final = 2**32 - 1
 _WEIGHT: Final = 2**20
 """The Zipf weight of the busiest key. Integer weights give the same draws on every machine."""
-
-Chosen = TypeVar("Chosen", bound=KeyOptions)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KeyedWorkload(Generic[Chosen]):
-    """A workload of single calls on independent objects (see ``hearsay.workloads.base.Workload``).
-
-    Attributes:
-        call: Makes the next call on a key: a ``MakeCall`` with the options as first argument.
-        objects: The codec for reading and writing this workload's histories in other tools' files.
-        judges: The checkers in addition to ``VacuityChecker``, or a function that chooses them by
-            the options.
-        around: Wraps the main generator, for example to add a release after each lock acquisition.
-        last: Builds the generator of final reads. Its argument is the run's calls. If it is
-            ``None``, every key is read.
-        observed_min: The run is inconclusive if it has fewer observations than this.
-        acknowledged_min: The run is inconclusive if fewer operations than this are answered.
-    """
-
-    name: str
-    options: Chosen
-    call: Callable[[Chosen, Key, ProcessId, int], Call]
-    objects: Codec
-    judges: tuple[Checker, ...] | Callable[[Chosen], tuple[Checker, ...]]
-    around: Callable[[KeyedCalls], Generator] = lambda calls: calls
-    last: Callable[[Iterable[Call]], Generator] | None = None
-    observed_min: int = 10
-    acknowledged_min: int = 50
-
-    @property
-    def codec(self) -> Codec:
-        return self.objects
-
-    def generator(self, rng: random.Random) -> Generator:
-        make = partial(self.call, self.options)
-        return self.around(keyed_calls(self.options, make, draws_from(rng)))
-
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
-        if self.last is not None:
-            return self.last(calls)
-        return read_all(_reads_of(calls), may_lag=self.options.converges)
-
-    def checkers(self) -> tuple[Checker, ...]:
-        converges = self.options.converges
-        enough = VacuityChecker(
-            acknowledged_min=self.acknowledged_min,
-            # A test for convergence may have no observations other than its final reads.
-            observed_min=1 if converges else self.observed_min,
-            concurrency_min=2,
-        )
-        judges = self.judges if isinstance(self.judges, tuple) else self.judges(self.options)
-        return (*judges, enough)
-
-
-def reads_and(
-    change: Callable[[Key, int], Call],
-) -> Callable[[MixOptions, Key, ProcessId, int], Call]:
-    """Return a function for ``KeyedWorkload.call`` that mixes reads with one kind of update.
-
-    ``MixOptions.reads_percent`` sets the share of reads. ``change(key, random_number)`` makes the
-    other calls.
-    """
-
-    def call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
-        del process
-        return Read(key.name) if number % 100 < options.reads_percent else change(key, number)
-
-    return call
 
 
 def _fresh(number: int) -> Key:

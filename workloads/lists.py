@@ -10,18 +10,29 @@ Misses: only anomalies between several keys (see the workload append).
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.base import Model
 from hearsay.checker.models.lists import AppendList
-from hearsay.histories.call import Append
+from hearsay.histories.call import Append, Call, Read
 from hearsay.histories.formats.codecs.containers import Lists
-from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
+from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.workloads.shapes import ELEMENTS
 
-WORKLOAD: Final = KeyedWorkload(
-    name="list",
-    options=MixOptions(ops_per_key=100),
-    call=reads_and(lambda key, _: Append(key.name, key.unique)),
-    objects=Lists(),
-    judges=(LinearizabilityChecker(AppendList()),),
-)
+
+class ListWorkload(MixedWorkload):
+    """Reads, and appends of elements that never recur."""
+
+    name = "list"
+    model: Model[Any] | None = AppendList()
+    answers = {Read: ELEMENTS, Append: None}
+    codec = Lists()
+
+    ops_per_key = 100
+
+    def update(self, key: Key, number: int) -> Call:
+        del number
+        return Append(key.name, key.unique)
+
+
+WORKLOAD: Final = ListWorkload()

@@ -17,13 +17,19 @@ one lock (--system etcd_lock shows those).
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import random
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.locks import FencedMutex
-from hearsay.histories.call import Acquire, Call, Indeterminate, Ok, Release
+from hearsay.histories.call import (
+    Acquire,
+    Call,
+    Indeterminate,
+    Ok,
+    Release,
+)
 from hearsay.histories.formats.codecs.counters import Locks
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.workloads.generators.base import (
@@ -32,18 +38,19 @@ from hearsay.workloads.generators.base import (
     Generator,
     Invoke,
     Pending,
-    Sequence,
     Step,
+    once,
 )
-from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import Shape, is_single
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LockOptions(KeyOptions):
-    """The options of locks."""
-
-    hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
+TOKEN: Final = Shape(
+    "token",
+    "the fencing token, if there is one; if the lock is held, answer Failed(...)",
+    is_single,
+    may_lack=True,
+)
 
 
 class Due(NamedTuple):
@@ -100,29 +107,29 @@ def _owner(release: Release) -> int:
     return release.owner
 
 
-def _held(calls: KeyedCalls) -> Generator:
-    assert isinstance(calls.options, LockOptions), "the lock workload needs LockOptions"
-    return LockCalls(calls, Nanos(calls.options.hold_ms * 1_000_000))
+class Lock(KeyedWorkload):
+    """Acquisitions, each followed by its release."""
+
+    name = "lock"
+    model = FencedMutex()
+    answers = {Acquire: TOKEN, Release: None}
+    codec = Locks()
+    acknowledged_min = 20
+
+    keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
+    hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del number
+        return Acquire(key.name, process)
+
+    def generator(self, rng: random.Random) -> Generator:
+        return LockCalls(super().generator(rng), Nanos(self.hold_ms * 1_000_000))
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        """Return a generator that acquires one fresh lock, because locks have no read."""
+        del calls
+        return once(Acquire("final", "final"))
 
 
-def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del options, number
-    return Acquire(key.name, process)
-
-
-def _one_more(calls: Iterable[Call]) -> Generator:
-    """Return a generator that acquires one fresh lock. Locks have no read for the final phase."""
-    del calls
-    return Sequence((Acquire("final", "final"),))
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="lock",
-    options=LockOptions(keys_active=10, ops_per_key=30, concurrency_per_key_max=3),
-    call=_call,
-    objects=Locks(),
-    judges=(LinearizabilityChecker(FencedMutex()),),
-    around=_held,
-    last=_one_more,
-    acknowledged_min=20,
-)
+WORKLOAD: Final = Lock()

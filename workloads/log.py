@@ -15,16 +15,14 @@ everything about the state machine.
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.log import LogChecker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Read, Txn
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.logs import RawLogs
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -40,15 +38,30 @@ from hearsay.workloads.generators.combinators import (
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.options import option
+from hearsay.workloads.options import option, with_settings
+from hearsay.workloads.shapes import Shape, is_list
 
 LOG: Final = "log"
 EMPTY: Final = Txn(LOG, (Append(LOG, None),))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogOptions:
-    """The options of the log workload: batch sizes, empty entries, and the frequency of reads."""
+ENTRIES: Final = Shape(
+    "[dropped, entry, entry, ...]",
+    "first the number of entries that compaction has dropped, usually 0; then all later entries",
+    lambda it: bool(it) and is_list(it) and type(it[0]) is int and it[0] >= 0,
+)
+
+
+class Log(Workload):
+    """The workload that appends raw entries to the Raft log, numbered 1, 2, 3 ... in call order."""
+
+    name = "log"
+    checkers = (LogChecker(),)
+    answers = {Read: ENTRIES, Txn: {Append: None}}
+    codec = RawLogs()
+    # Entries are numbers, too: only an empty log shows whether a client leaves out the count.
+    first_read = Read(LOG)
+    acknowledged_min, observed_min, concurrency_min = 50, 5, 2
 
     batch_max: int = option(
         3, "largest number of entries in a batch; sizes are drawn uniformly", least=1
@@ -58,37 +71,22 @@ class LogOptions:
         5, "percentage of batches that consist of one empty entry", most=100
     )
 
-
-@dataclass(frozen=True, slots=True)
-class LogWorkload:
-    """The workload that appends raw entries to the Raft log, numbered 1, 2, 3 ... in call order."""
-
-    options: LogOptions = LogOptions()
-    name: str = "log"
-    codec: Codec = RawLogs()
-
     def generator(self, rng: random.Random) -> Generator:
-        return LogCalls(self.options, draws_from(rng))
+        return LogCalls(self, draws_from(rng))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         sent = max((_last(call) for call in calls if isinstance(call, Txn)), default=0)
-        only_appends = LogOptions(batch_max=1, reads_percent=0, empty_percent=0)
+        only_appends = with_settings(self, {"batch-max": 1, "reads-percent": 0, "empty-percent": 0})
         last = UntilOk(LogCalls(only_appends, Draws(0), sent))
         # The driver repeats the first call until the cluster has recovered, so it must be a read.
         return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
-
-    def checkers(self) -> tuple[Checker, ...]:
-        return (
-            LogChecker(),
-            VacuityChecker(acknowledged_min=50, observed_min=5, concurrency_min=2),
-        )
 
 
 @dataclass(frozen=True, slots=True)
 class LogCalls:
     """Generates endless log reads and appends of numbered entries; ``sent`` is the last number."""
 
-    options: LogOptions
+    workload: Log
     draws: Draws
     sent: int = 0
 
@@ -96,13 +94,13 @@ class LogCalls:
         if not context.free:
             return PENDING, self
         number, draws = draw(self.draws)
-        if number % 100 < self.options.reads_percent:
-            return Invoke(context.free[0], Read(LOG)), LogCalls(self.options, draws, self.sent)
-        if (number >> 16) % 100 < self.options.empty_percent:
-            return Invoke(context.free[0], EMPTY), LogCalls(self.options, draws, self.sent)
-        last = self.sent + 1 + (number >> 32) % self.options.batch_max
+        if number % 100 < self.workload.reads_percent:
+            return Invoke(context.free[0], Read(LOG)), LogCalls(self.workload, draws, self.sent)
+        if (number >> 16) % 100 < self.workload.empty_percent:
+            return Invoke(context.free[0], EMPTY), LogCalls(self.workload, draws, self.sent)
+        last = self.sent + 1 + (number >> 32) % self.workload.batch_max
         batch = tuple(Append(LOG, entry) for entry in range(self.sent + 1, last + 1))
-        return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.options, draws, last)
+        return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.workload, draws, last)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
@@ -115,4 +113,4 @@ def _last(batch: Txn) -> int:
     return step.element if isinstance(step.element, int) else 0
 
 
-WORKLOAD: Final = LogWorkload()
+WORKLOAD: Final = Log()

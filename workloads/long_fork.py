@@ -12,45 +12,21 @@ group (see the workloads bank and append).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.orders import LongForkChecker
 from hearsay.histories.call import Call, Read, Txn, Write
+from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE
 
 _TURN: Final = 6
 """The length of the cycle of calls on a group of registers: two writes, then four reads."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LongForkOptions(KeyOptions):
-    """The options of long-fork; each key is a group of registers."""
-
-    keys_active: int = option(3, "number of keys (groups of registers) in use at one time", least=1)
-    ops_per_key: int = option(
-        30, "number of calls on a key (a group of registers) before a new key is used", least=1
-    )
-    registers: int = option(
-        10, "number of registers in a group; each read covers a whole group", least=2
-    )
-
-
-def group_call(options: LongForkOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return the next call on the group of registers whose names begin with ``key.name``.
-
-    The calls form a cycle: two writes, each to a new register, then four reads of the whole group.
-    Once every register has been written, all calls are reads.
-    """
-    del process, number
-    turn, at = divmod(key.calls, _TURN)
-    register = 2 * turn + at
-    if at < 2 and register < options.registers:
-        return Txn(key.name, (Write(_register(key.name, register), 1),))
-    return _snapshot(key.name, options.registers)
 
 
 def _register(group: str, at: int) -> str:
@@ -61,10 +37,34 @@ def _snapshot(group: str, registers: int) -> Txn:
     return Txn(group, tuple(Read(_register(group, at)) for at in range(registers)))
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="long-fork",
-    options=LongForkOptions(),
-    call=group_call,
-    objects=REGISTERS,
-    judges=(LongForkChecker(),),
-)
+class LongFork(KeyedWorkload):
+    """Single writes and snapshots; each key is a group of registers."""
+
+    name = "long-fork"
+    checkers: Sequence[Checker] = (LongForkChecker(),)
+    answers = {Txn: {Read: VALUE, Write: None}}
+    codec: Codec = REGISTERS
+
+    keys_active: int = option(3, "number of keys (groups of registers) in use at one time", least=1)
+    ops_per_key: int = option(
+        30, "number of calls on a key (a group of registers) before a new key is used", least=1
+    )
+    registers: int = option(
+        10, "number of registers in a group; each read covers a whole group", least=2
+    )
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        """Return the next call on the group of registers whose names begin with ``key.name``.
+
+        The calls form a cycle: two writes, each to a new register, then four reads of the group.
+        Once every register has been written, all calls are reads.
+        """
+        del process, number
+        turn, at = divmod(key.calls, _TURN)
+        register = 2 * turn + at
+        if at < 2 and register < self.registers:
+            return Txn(key.name, (Write(_register(key.name, register), 1),))
+        return _snapshot(key.name, self.registers)
+
+
+WORKLOAD: Final = LongFork()

@@ -11,16 +11,14 @@ Misses: anomalies that need a transaction that writes without reading.
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -31,12 +29,18 @@ from hearsay.workloads.generators.base import (
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE
 from hearsay.workloads.transactional import STORE, read_written
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MiniOptions:
-    """The options of mini-transactions."""
+class Mini(Workload):
+    """The workload of mini-transactions."""
+
+    name = "mini"
+    checkers = (TransactionChecker("wr"),)
+    answers = {Txn: {Read: VALUE, Write: None}}
+    codec = REGISTERS
+    acknowledged_min, concurrency_min = 50, 2
 
     keys_active: int = option(5, "number of keys in use at one time", least=2, most=1000)
     writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
@@ -45,27 +49,12 @@ class MiniOptions:
     )
     final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
 
-
-@dataclass(frozen=True, slots=True)
-class MiniWorkload:
-    """The workload of mini-transactions (see ``hearsay.workloads.base.Workload``)."""
-
-    options: MiniOptions = MiniOptions()
-    name: str = "mini"
-    codec: Codec = REGISTERS
-
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple((number, 0) for number in range(self.options.keys_active))
-        return MiniCalls(self.options, keys, draws_from(rng))
+        keys = tuple((number, 0) for number in range(self.keys_active))
+        return MiniCalls(self, keys, draws_from(rng))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_written(calls)
-
-    def checkers(self) -> tuple[Checker, ...]:
-        return (
-            TransactionChecker("wr"),
-            VacuityChecker(acknowledged_min=50, concurrency_min=2),
-        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +64,7 @@ class MiniCalls:
     ``keys`` has a (key number, last value written) pair for each key in use.
     """
 
-    options: MiniOptions
+    workload: Mini
     keys: tuple[tuple[int, int], ...]
     draws: Draws
 
@@ -92,15 +81,15 @@ class MiniCalls:
             key, written = keys[at]
             reads.append(Read(f"k{key}"))
             chance, draws = draw(draws)
-            if chance % 100 < self.options.writes_percent:
+            if chance % 100 < self.workload.writes_percent:
                 writes.append(Write(f"k{key}", written + 1))
-                full = written + 1 == self.options.writes_per_key
+                full = written + 1 == self.workload.writes_per_key
                 keys[at] = (key + len(keys), 0) if full else (key, written + 1)
-        after = MiniCalls(self.options, tuple(keys), draws)
+        after = MiniCalls(self.workload, tuple(keys), draws)
         return Invoke(context.free[0], Txn(STORE, (*reads, *writes))), after
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
 
 
-WORKLOAD: Final = MiniWorkload()
+WORKLOAD: Final = Mini()

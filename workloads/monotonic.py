@@ -15,14 +15,26 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
-from hearsay.histories.call import Increment
+from hearsay.histories.call import Call, Increment, Read
 from hearsay.histories.formats.codecs.counters import Counters
-from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
+from hearsay.workloads.counter import SUM
+from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.workloads.shapes import VALUE
 
-WORKLOAD: Final = KeyedWorkload(
-    name="monotonic",
-    options=MixOptions(reads_percent=60),
-    call=reads_and(lambda key, _: Increment(key.name, 1)),
-    objects=Counters(),
-    judges=(MonotonicChecker(),),
-)
+
+class Monotonic(MixedWorkload):
+    """Reads, and increments by 1."""
+
+    name = "monotonic"
+    checkers = (MonotonicChecker(),)
+    answers = {Read: VALUE, Increment: SUM}
+    codec = Counters()
+
+    reads_percent = 60
+
+    def update(self, key: Key, number: int) -> Call:
+        del number
+        return Increment(key.name, 1)
+
+
+WORKLOAD: Final = Monotonic()

@@ -12,21 +12,28 @@ give up and the verdict is inconclusive (the workloads wr and append have no suc
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.store import MultiRegister
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MultiRegisterOptions(KeyOptions):
-    """The options of multi-register; each key is a group of registers."""
+def _register(group: str, at: int) -> str:
+    return f"{group}.{at}"
+
+
+class MultiRegisterWorkload(KeyedWorkload):
+    """Transactions on one key, which is a group of registers."""
+
+    name = "multi-register"
+    model = MultiRegister()
+    answers = {Txn: {Read: VALUE, Write: None}}
+    codec = REGISTERS
 
     ops_per_key: int = option(
         60, "number of calls on a key (a group of registers) before a new key is used", least=1
@@ -39,33 +46,22 @@ class MultiRegisterOptions(KeyOptions):
     )
     reads_percent: int = option(50, "percentage of transactions that only read", most=100)
 
-
-def _call(options: MultiRegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a transaction that reads a whole group of registers, or reads and writes some."""
-    del process
-    names = [_register(key.name, at) for at in range(options.registers)]
-    kind, rest = number % 100, number // 100
-    if kind < options.reads_percent:
-        return Txn(key.name, tuple(map(Read, names)))
-    steps: list[Micro] = []
-    for at, name in enumerate(names):
-        what = rest >> 2 * at & 3
-        # One register is always used, so that no transaction is empty.
-        if what == 1 or (what == 0 and at == key.unique % len(names)):
-            steps.append(Read(name))
-        elif what != 0:
-            steps.append(Write(name, key.unique))
-    return Txn(key.name, tuple(steps))
-
-
-def _register(group: str, at: int) -> str:
-    return f"{group}.{at}"
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        """Return a transaction that reads a whole group of registers, or reads and writes some."""
+        del process
+        names = [_register(key.name, at) for at in range(self.registers)]
+        kind, rest = number % 100, number // 100
+        if kind < self.reads_percent:
+            return Txn(key.name, tuple(map(Read, names)))
+        steps: list[Micro] = []
+        for at, name in enumerate(names):
+            what = rest >> 2 * at & 3
+            # One register is always used, so that no transaction is empty.
+            if what == 1 or (what == 0 and at == key.unique % len(names)):
+                steps.append(Read(name))
+            elif what != 0:
+                steps.append(Write(name, key.unique))
+        return Txn(key.name, tuple(steps))
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="multi-register",
-    options=MultiRegisterOptions(),
-    call=_call,
-    objects=REGISTERS,
-    judges=(LinearizabilityChecker(MultiRegister()),),
-)
+WORKLOAD: Final = MultiRegisterWorkload()

@@ -1,26 +1,64 @@
-"""The options of a workload, which users set by name: ``--option reads-percent=90``.
+"""Options that users set by name: ``--option reads-percent=90``, ``--set sync=no``.
 
-They are the fields of a frozen dataclass, each made by ``option``.  The field ``ops_per_key`` is
-the option ``ops-per-key``.
+An option is an attribute that a workload's or a system's class declares with a type and a value.
+The attribute ``ops_per_key`` is the option ``ops-per-key``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
-from dataclasses import dataclass, field, fields, replace
+import copy
+import inspect
+import typing
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
 from enum import Enum
-from functools import lru_cache
-from typing import Any, Final, TypeAlias, TypeVar
+from functools import cache
+from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, cast, get_args, get_origin
+
+import msgspec
 
 from hearsay.workloads.errors import BadOption
 
 Setting: TypeAlias = int | str
-"""The value of an option as users type it: an integer, or one of the option's allowed words."""
+"""The value of an option as it is stored: a whole number, or the text that the user typed."""
 
-Options = TypeVar("Options")
+T = TypeVar("T")
 
 NUMBER_MAX: Final = 1_000_000
-"""The largest number that any option may have: some options determine memory use."""
+"""The largest number that ``option`` allows by default: some options determine memory use."""
+
+_TRUTHS: Final = {"yes": True, "on": True, "true": True, "no": False, "off": False, "false": False}
+
+
+def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) -> T:
+    """Declare an option of a ``Workload`` or a ``System`` that has a description and a range.
+
+    A type and a value alone make an option, too::
+
+        class Jobs(Workload):
+            queues: int = 3
+            takes_percent: int = option(40, "percentage of calls that take a job", most=100)
+
+    ``self.takes_percent`` is then 40, or what ``--option takes-percent=90`` says.  A subclass
+    changes the default with ``takes_percent = 10``.
+
+    Args:
+        default: The value if nobody sets one.
+        meaning: A few words, which ``hearsay workloads NAME`` prints.
+        least: The smallest value, if it is a number.
+        most: The largest value, if it is a number.
+    """
+    return cast("T", _Declaration(default, meaning, (least, most)))
+
+
+@dataclass(frozen=True, slots=True)
+class _Declaration:
+    default: Any
+    meaning: str = ""
+    bounds: tuple[int, int] | None = None
+
+    def __get__(self, owner: object, kind: type) -> Any:
+        return self.default
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,75 +66,84 @@ class Option:
     """One option that users can set.
 
     Attributes:
-        name: The name that users type.
-        meaning: A short description, for the help text.
-        default: The value if nobody sets one.
-        words: The possible values, if they are words.
-        least, most: The smallest and the largest value, if it is a number.
+        attribute: The name of the attribute that holds it.
+        kind: Its declared type.
+        meaning: A short description, or "".
+        default: Its value if nobody sets one, as one would type it.
+        bounds: The smallest and the largest value, if it is a number that has a range.
     """
 
-    name: str
-    meaning: str
-    default: Setting
-    words: tuple[str, ...] = ()
-    least: int = 0
-    most: int = NUMBER_MAX
+    attribute: str
+    kind: Any
+    meaning: str = ""
+    default: Setting = ""
+    bounds: tuple[int, int] | None = None
+
+    @property
+    def name(self) -> str:
+        """Return the name that users type."""
+        return self.attribute.replace("_", "-")
+
+    @property
+    def words(self) -> tuple[str, ...]:
+        """Return the possible values, if the type lists them."""
+        if isinstance(self.kind, type) and issubclass(self.kind, Enum):
+            return tuple(str(member.value) for member in self.kind)
+        return tuple(map(str, get_args(self.kind))) if get_origin(self.kind) is Literal else ()
 
     @property
     def range(self) -> str:
-        """Describe the allowed values, for example "1 to 1000" or "uniform, zipf, hot"."""
-        if self.words:
-            return ", ".join(self.words)
-        return f"{self.least} to {self.most}"
+        """Describe the allowed values: "1 to 1000", "uniform, zipf, hot", "float"."""
+        if self.bounds is not None:
+            return "{} to {}".format(*self.bounds)
+        is_class = isinstance(self.kind, type)
+        return ", ".join(self.words) or (self.kind.__name__ if is_class else str(self.kind))
+
+    def parse(self, setting: Setting) -> Any:
+        """Return ``setting`` as a value of the option's type.  Raises BadOption if it is none."""
+        text = str(setting)
+        known = _TRUTHS.get(text.lower(), text) if self.kind is bool else text
+        try:
+            value = msgspec.convert(known, self.kind, strict=False, dec_hook=lambda to, it: to(it))
+        except (msgspec.ValidationError, ValueError, TypeError) as error:
+            wanted = "one of" if self.words else "of the type"
+            problem = f"{text!r} is not {wanted} {replace(self, bounds=None).range}"
+            raise BadOption(self.name, problem) from error
+        if self.bounds is not None and not self.bounds[0] <= value <= self.bounds[1]:
+            raise BadOption(self.name, f"{value} is not in the range {self.range}")
+        return value
 
 
-def option(default: Any, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) -> Any:
-    """Make a dataclass field for an option; ``default`` is a whole number or an enum's member."""
-    return field(default=default, metadata={"meaning": meaning, "least": least, "most": most})
+def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
+    """Return the options of ``owner``, each with the value that it has there as its default.
 
+    The attributes of ``base``, which is ``Workload`` or ``System``, are no options.
 
-@lru_cache
-def options_of(value: Hashable) -> tuple[Option, ...]:
-    """Return an ``Option`` for each field of a dataclass; the field's value becomes its default."""
+    Raises:
+        BadOption: A type annotation cannot be resolved.
+    """
+    kind: Any = type(owner)
     return tuple(
-        Option(
-            name=_name(one.name),
-            default=_plain(getattr(value, one.name)),
-            words=_words(getattr(value, one.name)),
-            **one.metadata,
-        )
-        for one in fields(value)  # type: ignore[arg-type]  # A dataclass, by contract.
+        replace(one, default=_as_setting(getattr(owner, one.attribute)))
+        for one in _declared(kind, base)
+        if hasattr(owner, one.attribute)
     )
 
 
-def with_settings(value: Options, settings: Mapping[str, Setting]) -> Options:
-    """Return ``value`` with ``settings`` applied to its fields.
+def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object) -> T:
+    """Return a copy of ``owner`` with those of ``settings`` applied that name its options.
 
     Raises:
-        BadOption: A setting is out of range.
+        BadOption: An option cannot have that value.
     """
-    changes: dict[str, Any] = {}
-    for one in options_of(value):
-        if one.name in settings:
-            attribute = one.name.replace("-", "_")
-            kind = type(getattr(value, attribute))
-            changes[attribute] = kind(check_setting(one, settings[one.name]))
-    return replace(value, **changes)  # type: ignore[type-var]  # A dataclass, by contract.
-
-
-def check_setting(one: Option, setting: Setting) -> Setting:
-    """Return ``setting``, as an integer if the option is numeric. Raises BadOption if invalid."""
-    if one.words:
-        if setting in one.words:
-            return setting
-        raise BadOption(one.name, f"{setting!r} is not one of {one.range}")
-    try:
-        number = int(setting)
-    except ValueError:
-        raise BadOption(one.name, f"{setting!r} is not a whole number") from None
-    if not one.least <= number <= one.most:
-        raise BadOption(one.name, f"{number} is not in the range {one.range}")
-    return number
+    if not settings:
+        return owner
+    changed = copy.copy(owner)
+    for one in options_of(owner, base):
+        for name in sorted(settings.keys() & {one.name, one.attribute}):
+            # The owner may be a frozen dataclass.
+            object.__setattr__(changed, one.attribute, one.parse(settings[name]))
+    return changed
 
 
 def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dict[str, Setting]:
@@ -109,24 +156,48 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
     by_name = {one.name: one for one in known}
     settings: dict[str, Setting] = {}
     for text in texts:
-        name, equals, value = text.partition("=")
+        typed, equals, value = text.partition("=")
+        name = typed.replace("_", "-")
         if not equals:
-            raise BadOption(name, "has no value; write NAME=VALUE")
+            raise BadOption(typed, "has no value; write NAME=VALUE")
         if name not in by_name:
-            raise BadOption(name, f"unknown option; {what} has {', '.join(by_name)}")
+            raise BadOption(typed, f"unknown option; {what} has {', '.join(by_name)}")
         if name in settings:
-            raise BadOption(name, "is given twice; give it once")
-        settings[name] = check_setting(by_name[name], value)
+            raise BadOption(typed, "is given twice; give it once")
+        parsed = by_name[name].parse(value)
+        settings[name] = parsed if type(parsed) is int else value
     return settings
 
 
-def _name(attribute: str) -> str:
-    return attribute.replace("_", "-")
+@cache
+def _declared(kind: type, base: type) -> tuple[Option, ...]:
+    found: dict[str, Option] = {}
+    for ancestor in reversed(kind.__mro__):
+        for name, annotation in inspect.get_annotations(ancestor).items():
+            if name.startswith("_") or hasattr(base, name):
+                continue
+            declared = _resolve(ancestor, name, annotation)
+            if get_origin(declared) is ClassVar:
+                continue
+            found[name] = replace(found.get(name, Option(attribute=name, kind=None)), kind=declared)
+            if isinstance(more := vars(ancestor).get(name), _Declaration):
+                bounds = more.bounds if declared in (int, float) else None
+                found[name] = replace(found[name], meaning=more.meaning, bounds=bounds)
+    return tuple(found.values())
 
 
-def _plain(value: int | Enum) -> Setting:
-    return str(value.value) if isinstance(value, Enum) else value
+def _resolve(ancestor: type, name: str, annotation: object) -> Any:
+    """Return the type of one attribute; those of others may name what is not imported."""
+    alone = type("Alone", (), {"__annotations__": {name: annotation}})
+    alone.__module__ = ancestor.__module__
+    try:
+        return typing.get_type_hints(alone)[name]
+    except (NameError, TypeError, SyntaxError) as error:
+        problem = f"a type annotation of {ancestor.__name__} is wrong: {error}"
+        raise BadOption(name, problem) from error
 
 
-def _words(value: int | Enum) -> tuple[str, ...]:
-    return tuple(str(member.value) for member in type(value)) if isinstance(value, Enum) else ()
+def _as_setting(value: object) -> Setting:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return value if type(value) is int else str(value.value if isinstance(value, Enum) else value)

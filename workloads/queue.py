@@ -11,13 +11,18 @@ have taken an element, so it can hide the loss of one element.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.base import Model
 from hearsay.checker.models.queues import Queue
-from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
+from hearsay.histories.call import (
+    Call,
+    Dequeue,
+    Enqueue,
+    Ok,
+)
 from hearsay.histories.formats.codecs.containers import Queues
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
@@ -30,16 +35,16 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.final_reads import sample_order
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions, keys_of
+from hearsay.workloads.keyed import Key, KeyedWorkload, keys_of
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import Shape, is_single
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QueueOptions(KeyOptions):
-    """The options of queues.  All calls that are not dequeues are enqueues."""
-
-    ops_per_key: int = option(100, "number of calls on a key before a new key is used", least=1)
-    dequeues_percent: int = option(40, "percentage of dequeues", most=100)
+TAKEN: Final = Shape(
+    "element",
+    "the element that was taken; no value if the queue was empty",
+    lambda element: element is not None and is_single(element),
+    may_lack=True,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,24 +66,26 @@ class Drain:
         return Drain(tuple(key for key in self.keys if key != completion.call.key))
 
 
-def queue_call(options: QueueOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a dequeue, or an enqueue of a new element."""
-    del process
-    if number % 100 < options.dequeues_percent:
-        return Dequeue(key.name)
-    return Enqueue(key.name, key.unique)
+class QueueWorkload(KeyedWorkload):
+    """Enqueues and dequeues; at the end all queues are emptied."""
+
+    name = "queue"
+    model: Model[Any] | None = Queue()
+    answers = {Enqueue: None, Dequeue: TAKEN}
+    codec = Queues()
+
+    ops_per_key = 100
+    dequeues_percent: int = option(40, "percentage of dequeues", most=100)
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        """Return a dequeue, or an enqueue of a new element."""
+        del process
+        if number % 100 < self.dequeues_percent:
+            return Dequeue(key.name)
+        return Enqueue(key.name, key.unique)
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        return Drain(sample_order(keys_of(calls)))
 
 
-def drain_all(calls: Iterable[Call]) -> Generator:
-    """Return the generator of the final phase, which empties all queues."""
-    return Drain(sample_order(keys_of(calls)))
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="queue",
-    options=QueueOptions(),
-    call=queue_call,
-    objects=Queues(),
-    judges=(LinearizabilityChecker(Queue()),),
-    last=drain_all,
-)
+WORKLOAD: Final = QueueWorkload()

@@ -12,30 +12,26 @@ Misses: anomalies that need several keys, or blind writes (every write here foll
 
 from __future__ import annotations
 
+import random
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
-from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Scalar, Value
+from hearsay.histories.call import (
+    Call,
+    CompareAndSet,
+    Ok,
+    Read,
+    Scalar,
+    Value,
+)
 from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload
 from hearsay.workloads.options import option
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LoopOptions(KeyOptions):
-    """The options of read-modify-write.
-
-    ``ops_per_key`` and ``concurrency_per_key_max`` apply only to reads, not to compare-and-sets.
-    """
-
-    keys_active: int = option(2, "number of registers in use at one time", least=1)
-    ops_per_key: int = option(
-        60, "number of read-modify-write rounds before a new register is used", least=1
-    )
+from hearsay.workloads.register import FOUND
+from hearsay.workloads.shapes import VALUE
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,16 +75,25 @@ def _is_done(call: Call, held: Value) -> bool:
     return isinstance(call, CompareAndSet) and call.expected == held
 
 
-def _call(options: LoopOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del options, process, number
-    return Read(key.name)
+class ReadModifyWrite(KeyedWorkload):
+    """Loops of swaps; ``ops_per_key`` and ``concurrency_per_key_max`` apply only to reads."""
+
+    name = "read-modify-write"
+    model = CasRegister()
+    answers = {Read: VALUE, CompareAndSet: FOUND}
+    codec = Registers()
+
+    keys_active: int = option(2, "number of registers in use at one time", least=1)
+    ops_per_key: int = option(
+        60, "number of read-modify-write rounds before a new register is used", least=1
+    )
+
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process, number
+        return Read(key.name)
+
+    def generator(self, rng: random.Random) -> Generator:
+        return Loops(super().generator(rng))
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="read-modify-write",
-    options=LoopOptions(),
-    call=_call,
-    objects=Registers(),
-    judges=(LinearizabilityChecker(CasRegister()),),
-    around=Loops,
-)
+WORKLOAD: Final = ReadModifyWrite()

@@ -13,47 +13,43 @@ those that show only when a value recurs (see cas-register).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Read, Write
 from hearsay.histories.formats.codecs.registers import Registers
-from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions
+from hearsay.workloads.keyed import (
+    Key,
+    MixedWorkload,
+)
 from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE, Shape, is_single
+
+FOUND: Final = Shape(
+    "value",
+    "the value that the key held before, whether it was replaced or not",
+    lambda value: is_single(value) and not isinstance(value, bool),
+)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RegisterOptions(MixOptions):
-    """The options of register workloads: the shares of reads, writes and compare-and-sets."""
+class Register(MixedWorkload):
+    """Reads, writes and compare-and-sets; the n-th call on a key writes the value n."""
+
+    name = "register"
+    model = CasRegister()
+    answers = {Read: VALUE, Write: None, CompareAndSet: FOUND}
+    codec = Registers()
 
     writes_percent: int = option(
         50, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
     )
 
-
-def register_call(options: RegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a random read, write or compare-and-set.
-
-    If the n-th call on a key writes a value, that value is n.
-    """
-    del process
-    kind = number % 100
-    if kind < options.reads_percent:
-        return Read(key.name)
-    changes_percent = 100 - options.reads_percent
-    if (kind - options.reads_percent) * 100 < changes_percent * options.writes_percent:
-        return Write(key.name, key.unique)
-    expected = key.observed if number // 100 % 3 else None
-    return CompareAndSet(key.name, expected, key.unique)
+    def update(self, key: Key, number: int) -> Call:
+        changes_percent = 100 - self.reads_percent
+        if (number % 100 - self.reads_percent) * 100 < changes_percent * self.writes_percent:
+            return Write(key.name, key.unique)
+        expected = key.observed if number // 100 % 3 else None
+        return CompareAndSet(key.name, expected, key.unique)
 
 
-WORKLOAD: Final = KeyedWorkload(
-    name="register",
-    options=RegisterOptions(),
-    call=register_call,
-    objects=Registers(),
-    judges=(LinearizabilityChecker(CasRegister()),),
-)
+WORKLOAD: Final = Register()

@@ -12,16 +12,14 @@ Misses: the order between different clients (see the workloads causal-reverse an
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.orders import SequentialChecker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.orders import Subkeys
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -33,18 +31,7 @@ from hearsay.workloads.generators.base import (
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SequentialOptions:
-    """The options of the sequential workload, which writes and reads groups of registers."""
-
-    registers: int = option(
-        5, "number of registers in a group, which one client writes in order", least=2, most=100
-    )
-    reads_percent: int = option(
-        50, "percentage of calls that are reads; each covers a group of registers", most=100
-    )
+from hearsay.workloads.shapes import VALUE
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +50,7 @@ class Trails:
     counts the groups begun so far.
     """
 
-    options: SequentialOptions
+    workload: Sequential
     draws: Draws
     trails: tuple[tuple[int, Trail], ...] = ()
     groups: int = 0
@@ -74,9 +61,9 @@ class Trails:
         process = context.free[0]
         number, draws = draw(self.draws)
         after = replace(self, draws=draws)
-        if self.groups and number % 100 < self.options.reads_percent:
+        if self.groups and number % 100 < self.workload.reads_percent:
             latest = self.groups - 1 - (number >> 32) % min(self.groups, 2 * context.concurrency)
-            return Invoke(process, _reversed(latest, self.options.registers)), after
+            return Invoke(process, _reversed(latest, self.workload.registers)), after
         trails = dict(self.trails)
         trail = trails.get(process % context.concurrency)
         if trail is None:
@@ -98,7 +85,7 @@ class Trails:
         for worker, trail in self.trails:
             if completion.call.key != _register(trail.group, trail.written):
                 trails.append((worker, trail))
-            elif completion.outcome == Ok() and trail.written + 1 < self.options.registers:
+            elif completion.outcome == Ok() and trail.written + 1 < self.workload.registers:
                 trails.append((worker, replace(trail, written=trail.written + 1)))
         return replace(self, trails=tuple(trails))
 
@@ -115,26 +102,28 @@ def _reversed(group: int, registers: int) -> Txn:
     return Txn("", tuple(Read(_register(group, at)) for at in reversed(range(registers))))
 
 
-@dataclass(frozen=True, slots=True)
-class Sequential:
+class Sequential(Workload):
     """The sequential workload."""
 
-    options: SequentialOptions = SequentialOptions()
-    name: str = "sequential"
-    codec: Codec = Subkeys()
+    name = "sequential"
+    checkers = (SequentialChecker(),)
+    answers = {Write: None, Txn: {Read: VALUE}}
+    codec = Subkeys()
+    acknowledged_min, concurrency_min = 50, 2
+
+    registers: int = option(
+        5, "number of registers in a group, which one client writes in order", least=2, most=100
+    )
+    reads_percent: int = option(
+        50, "percentage of calls that are reads; each covers a group of registers", most=100
+    )
 
     def generator(self, rng: random.Random) -> Generator:
-        return Trails(self.options, draws_from(rng))
+        return Trails(self, draws_from(rng))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         groups = {_group(call.key) for call in calls if isinstance(call, Write)}
-        return read_all(_reversed(group, self.options.registers) for group in sorted(groups)[::-1])
-
-    def checkers(self) -> tuple[Checker, ...]:
-        return (
-            SequentialChecker(),
-            VacuityChecker(acknowledged_min=50, concurrency_min=2),
-        )
+        return read_all(_reversed(group, self.registers) for group in sorted(groups)[::-1])
 
 
 WORKLOAD: Final = Sequential()

@@ -16,14 +16,17 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
-from hearsay.histories.call import Append
-from hearsay.histories.formats.codecs.containers import Lists
-from hearsay.workloads.keyed import KeyedWorkload, MixOptions, reads_and
+from hearsay.workloads.lists import ListWorkload
 
-WORKLOAD: Final = KeyedWorkload(
-    name="session-guarantees",
-    options=MixOptions(keys_active=3, ops_per_key=100, reads_percent=50),
-    call=reads_and(lambda key, _: Append(key.name, key.unique)),
-    objects=Lists(),
-    judges=(SessionChecker(),),
-)
+
+class SessionGuarantees(ListWorkload):
+    """The calls of the workload list, judged session by session."""
+
+    name = "session-guarantees"
+    model = None
+    checkers = (SessionChecker(),)
+
+    keys_active, reads_percent = 3, 50
+
+
+WORKLOAD: Final = SessionGuarantees()

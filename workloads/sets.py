@@ -12,28 +12,50 @@ of additions.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
 
-from hearsay.checker.base import Checker
+from hearsay.checker.base import Checker, Model
 from hearsay.checker.by_workload.sets import SetChecker
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.sets import RepeatingSet, SetModel
-from hearsay.histories.call import Add
+from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codecs.containers import Sets
-from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
-
-
-def _judges(options: SetOptions) -> tuple[Checker, ...]:
-    may_repeat = options.duplicates is Duplicates.ALLOWED
-    if options.converges:
-        return (SetChecker(may_repeat=may_repeat),)
-    return (LinearizabilityChecker(RepeatingSet() if may_repeat else SetModel()),)
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="set",
-    options=SetOptions(ops_per_key=100),
-    call=reads_and(lambda key, _: Add(key.name, key.unique)),
-    objects=Sets(),
-    judges=_judges,
+from hearsay.workloads.keyed import (
+    ConvergentWorkload,
+    Duplicates,
+    Key,
 )
+from hearsay.workloads.options import option
+from hearsay.workloads.shapes import ELEMENTS
+
+
+class SetWorkload(ConvergentWorkload):
+    """Reads, and additions of elements that never recur."""
+
+    name = "set"
+    answers = {Read: ELEMENTS, Add: None}
+    codec = Sets()
+
+    ops_per_key = 100
+    duplicates: Duplicates = option(
+        Duplicates.FORBIDDEN, "checker's rule for elements that one read lists more than once"
+    )
+
+    @property
+    def may_repeat(self) -> bool:
+        return self.duplicates is Duplicates.ALLOWED
+
+    @property
+    def model(self) -> Model[Any] | None:
+        return None if self.converges else RepeatingSet() if self.may_repeat else SetModel()
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (SetChecker(may_repeat=self.may_repeat),) if self.converges else ()
+
+    def update(self, key: Key, number: int) -> Call:
+        del number
+        return Add(key.name, key.unique)
+
+
+WORKLOAD: Final = SetWorkload()

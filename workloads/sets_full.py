@@ -12,21 +12,25 @@ itself.  In return the check needs no search, whatever the concurrency.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.histories.call import Add
-from hearsay.histories.formats.codecs.containers import Sets
-from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
+from hearsay.workloads.sets import SetWorkload
 
-WORKLOAD: Final = KeyedWorkload(
-    name="set-full",
-    options=SetOptions(keys_active=2, ops_per_key=400, concurrency_per_key_max=1000),
-    call=reads_and(lambda key, _: Add(key.name, key.unique)),
-    objects=Sets(),
-    judges=lambda options: (
-        SetFullChecker(
-            linearizable=not options.converges, may_repeat=options.duplicates is Duplicates.ALLOWED
-        ),
-    ),
-)
+
+class SetFull(SetWorkload):
+    """The calls of the workload set, judged element by element."""
+
+    name = "set-full"
+    model = None
+
+    keys_active, ops_per_key, concurrency_per_key_max = 2, 400, 1000
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (SetFullChecker(linearizable=not self.converges, may_repeat=self.may_repeat),)
+
+
+WORKLOAD: Final = SetFull()

@@ -11,36 +11,33 @@ so it can hide the loss of one element.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.histories.formats.codecs.containers import Queues
-from hearsay.workloads.keyed import Duplicates, KeyedWorkload
+from hearsay.workloads.keyed import Duplicates
 from hearsay.workloads.options import option
-from hearsay.workloads.queue import QueueOptions, drain_all, queue_call
+from hearsay.workloads.queue import QueueWorkload
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TotalQueueOptions(QueueOptions):
-    """The options of total-queue; one queue serves for the whole run and is drained at its end."""
+class TotalQueue(QueueWorkload):
+    """One queue that serves for the whole run, in any order."""
+
+    name = "total-queue"
+    model = None
 
     keys_active: int = option(1, "number of queues in use at one time", least=1, most=10)
     ops_per_key: int = option(1_000_000, "number of calls before a new queue is used", least=1)
     concurrency_per_key_max: int = option(1000, "limit on calls in flight on one queue", least=1)
-    dequeues_percent: int = option(50, "percentage of dequeues", most=100)
+    dequeues_percent = 50
     duplicates: Duplicates = option(
         Duplicates.FORBIDDEN, "checker's rule for elements that are dequeued more than once"
     )
 
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (TotalQueueChecker(exactly_once=self.duplicates is Duplicates.FORBIDDEN),)
 
-WORKLOAD: Final = KeyedWorkload(
-    name="total-queue",
-    options=TotalQueueOptions(),
-    call=queue_call,
-    objects=Queues(),
-    judges=lambda options: (
-        TotalQueueChecker(exactly_once=options.duplicates is Duplicates.FORBIDDEN),
-    ),
-    last=drain_all,
-)
+
+WORKLOAD: Final = TotalQueue()

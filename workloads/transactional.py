@@ -7,17 +7,13 @@ writes a key is replaced by a new one, so that lists stay short.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final, TypeAlias
+from typing import Final
 
-from hearsay.checker.base import Checker
-from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
+from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -48,13 +44,10 @@ class Extent(Enum):
     """The history lacks some writes, so a read may see a value that no recorded call wrote."""
 
 
-MakeWrite: TypeAlias = Callable[[str, int], Micro]
-"""Builds a write step from a key and a value that is unique for that key."""
+class TxnWorkload(Workload):
+    """A workload of transactions."""
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TxnOptions:
-    """The options of the workloads that make transactions."""
+    acknowledged_min, concurrency_min = 50, 2
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
@@ -76,43 +69,28 @@ class TxnOptions:
         " values (only in the workload wr)",
     )
 
-
-@dataclass(frozen=True, slots=True)
-class TxnWorkload:
-    """A workload of transactions (see ``hearsay.workloads.base.Workload``).
-
-    ``write`` builds each write step (``Append`` or ``Write``). ``name`` is also passed to
-    ``TransactionChecker`` as the kind of history.
-    """
-
-    name: str
-    write: MakeWrite
-    options: TxnOptions = TxnOptions()
+    def write(self, key: str, value: int) -> Micro:
+        """Return a step that writes ``value``, which is unique for ``key``."""
+        raise NotImplementedError
 
     @property
-    def codec(self) -> Codec:
-        return LISTS if self.write is Append else REGISTERS
+    def spoilt_percent(self) -> int:
+        """Return the percentage of transactions that end with an append to ``SPOILT``."""
+        return 0
 
     def generator(self, rng: random.Random) -> Generator:
-        return txn_calls(self.options, self.write, draws_from(rng))
+        keys = tuple(map(_fresh, range(self.keys_active)))
+        return TxnCalls(self, keys, self.keys_active, draws_from(rng))
 
-    def final_generator(self, calls: Iterable[Call]) -> Generator:
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_written(calls)
-
-    def checkers(self) -> tuple[Checker, ...]:
-        partial = self.write is Write and self.options.history is Extent.PARTIAL
-        return (
-            TransactionChecker("rw-register" if partial else self.name),
-            VacuityChecker(acknowledged_min=50, concurrency_min=2),
-        )
 
 
 @dataclass(frozen=True, slots=True)
 class TxnCalls:
     """Generates endless transactions; ``keys`` holds (key, writes so far) for each key in use."""
 
-    options: TxnOptions
-    write: MakeWrite
+    workload: TxnWorkload
     keys: tuple[tuple[str, int], ...]
     next_number: int
     draws: Draws
@@ -123,31 +101,25 @@ class TxnCalls:
         keys, next_number = list(self.keys), self.next_number
         length, draws = draw(self.draws)
         steps: list[Micro] = []
-        for _ in range(1 + length % self.options.micro_max):
+        for _ in range(1 + length % self.workload.micro_max):
             number, draws = draw(draws)
-            at = pick(self.options.key_distribution, len(keys), number & _LOW)
+            at = pick(self.workload.key_distribution, len(keys), number & _LOW)
             key, writes = keys[at]
-            if (number >> 32) % 100 < self.options.reads_percent:
+            if (number >> 32) % 100 < self.workload.reads_percent:
                 steps.append(Read(key))
                 continue
-            steps.append(self.write(key, writes + 1))
+            steps.append(self.workload.write(key, writes + 1))
             keys[at] = key, writes + 1
-            if writes + 1 == self.options.writes_per_key:
+            if writes + 1 == self.workload.writes_per_key:
                 keys[at] = _fresh(next_number)
                 next_number += 1
-        if self.write is Append and (length >> 32) % 100 < self.options.refused_percent:
+        if (length >> 32) % 100 < self.workload.spoilt_percent:
             steps.append(Append(SPOILT, length))
-        after = TxnCalls(self.options, self.write, tuple(keys), next_number, draws)
+        after = TxnCalls(self.workload, tuple(keys), next_number, draws)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
-
-
-def txn_calls(options: TxnOptions, write: MakeWrite, draws: Draws) -> TxnCalls:
-    """Return an endless generator of transactions on the keys k0, k1 ..."""
-    keys = tuple(map(_fresh, range(options.keys_active)))
-    return TxnCalls(options, write, keys, options.keys_active, draws)
 
 
 def read_written(calls: Iterable[Call]) -> Generator:

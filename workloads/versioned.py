@@ -13,27 +13,43 @@ from __future__ import annotations
 
 from typing import Final
 
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.versioned import VersionedRegister
-from hearsay.histories.call import Call, Put
+from hearsay.histories.call import Call, Put, Read
 from hearsay.histories.formats.codecs.versions import Versions
-from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions, reads_and
-
-
-def _put(key: Key, number: int) -> Call:
-    """Return a conditional put that expects the key's version as the clients last saw it.
-
-    One time in eight, chosen by the random ``number``, it expects the version before that instead.
-    """
-    known = key.observed if isinstance(key.observed, int) else 0
-    late = number // 100 % 8 == 0
-    return Put(key.name, key.unique, max(known - late, 0))
-
-
-WORKLOAD: Final = KeyedWorkload(
-    name="versioned-kv",
-    options=MixOptions(ops_per_key=100),
-    call=reads_and(_put),
-    objects=Versions(),
-    judges=(LinearizabilityChecker(VersionedRegister()),),
+from hearsay.workloads.keyed import (
+    Key,
+    MixedWorkload,
 )
+from hearsay.workloads.shapes import Shape, is_list
+
+VERSIONED: Final = Shape(
+    "[value, version]",
+    "the value and its version, or None if the key is absent",
+    lambda it: it is None or (is_list(it) and len(it) == 2 and type(it[1]) is int),
+)
+MATCHED: Final = Shape(
+    "matched",
+    "True if the version was the current one, else False; no value if the client cannot tell",
+    lambda it: isinstance(it, bool),
+    may_lack=True,
+)
+
+
+class Versioned(MixedWorkload):
+    """Reads, and puts that name a version."""
+
+    name = "versioned-kv"
+    model = VersionedRegister()
+    answers = {Read: VERSIONED, Put: MATCHED}
+    codec = Versions()
+
+    ops_per_key = 100
+
+    def update(self, key: Key, number: int) -> Call:
+        """Return a put for the version that clients last saw; one in eight is a version behind."""
+        known = key.observed if isinstance(key.observed, int) else 0
+        late = number // 100 % 8 == 0
+        return Put(key.name, key.unique, max(known - late, 0))
+
+
+WORKLOAD: Final = Versioned()

@@ -16,22 +16,23 @@ Misses: how late an event is shown.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.histories.call import Call, Poll, Send, Txn
-from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.kafka import Consumers, poll_all
-from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions
+from hearsay.workloads.kafka import Kafka
+from hearsay.workloads.keyed import Key
 from hearsay.workloads.options import option
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class WatchOptions(MixOptions):
-    """The options of the watch workload."""
+class Watch(Kafka):
+    """Transactions that write events, and watches."""
 
+    name = "watch"
+    checkers = (WatchChecker(),)
+
+    keys_active, ops_per_key, concurrency_per_key_max = 2, 500, 1000
     events_max: int = option(
         2, "largest number of events that one transaction writes", least=1, most=9
     )
@@ -41,24 +42,15 @@ class WatchOptions(MixOptions):
         most=100,
     )
 
+    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+        del process
+        if number % 100 < self.reads_percent:
+            begins_anew = number // 100 % 100 < self.anew_percent
+            latest = key.observed if begins_anew and isinstance(key.observed, int) else None
+            return Txn(key.name, (Poll(key.name, latest),))
+        first = key.unique * self.events_max
+        count = 1 + number // 100 % self.events_max
+        return Txn(key.name, tuple(Send(key.name, first + event) for event in range(count)))
 
-def _call(options: WatchOptions, key: Key, process: ProcessId, number: int) -> Call:
-    del process
-    if number % 100 < options.reads_percent:
-        begins_anew = number // 100 % 100 < options.anew_percent
-        latest = key.observed if begins_anew and isinstance(key.observed, int) else None
-        return Txn(key.name, (Poll(key.name, latest),))
-    first = key.unique * options.events_max
-    count = 1 + number // 100 % options.events_max
-    return Txn(key.name, tuple(Send(key.name, first + event) for event in range(count)))
 
-
-WORKLOAD: Final = KeyedWorkload(
-    name="watch",
-    options=WatchOptions(keys_active=2, ops_per_key=500, concurrency_per_key_max=1000),
-    call=_call,
-    objects=Logs(),
-    judges=(WatchChecker(),),
-    around=Consumers,
-    last=poll_all,
-)
+WORKLOAD: Final = Watch()

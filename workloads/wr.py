@@ -12,9 +12,30 @@ history.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
-from hearsay.histories.call import Write
-from hearsay.workloads.transactional import TxnWorkload
+from hearsay.checker.base import Checker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.histories.call import Micro, Read, Txn, Write
+from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.workloads.shapes import VALUE
+from hearsay.workloads.transactional import Extent, TxnWorkload
 
-WORKLOAD: Final = TxnWorkload("wr", Write)
+
+class WriteRead(TxnWorkload):
+    """Transactions of reads and writes."""
+
+    name = "wr"
+    answers = {Txn: {Read: VALUE, Write: None}}
+    codec = REGISTERS
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (TransactionChecker("rw-register" if self.history is Extent.PARTIAL else "wr"),)
+
+    def write(self, key: str, value: int) -> Micro:
+        return Write(key, value)
+
+
+WORKLOAD: Final = WriteRead()

@@ -30,8 +30,7 @@ from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
-from hearsay.workloads.generators.base import Generator, Stagger
-from hearsay.workloads.generators.base import Sequence as Calls
+from hearsay.workloads.generators.base import Calls, Generator, Stagger
 from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
@@ -166,7 +165,7 @@ def driver_of(
 
 def _drawn(options: RunOptions, workload: Workload, interleaves: bool) -> Generator:
     can_conflict = interleaves and any(
-        isinstance(checker, TransactionChecker) for checker in workload.checkers()
+        isinstance(checker, TransactionChecker) for checker in workload.checkers
     )
     return Stagger(
         Nanos(max(1, int(1e9 / options.rate_hz))),

@@ -23,6 +23,7 @@ from hearsay.judging.check_spec import (
 )
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
+from hearsay.workloads.catalogue import all_checkers
 
 _SERIAL: Final[Mapping[str, str]] = {
     LINEARIZABLE: "strict-serializable",
@@ -52,7 +53,7 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
             " check the run's journal afterwards"
             " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
         )
-    checkers = workload_of(options).checkers()
+    checkers = all_checkers(workload_of(options))
     if asked == NOTHING_ASKED:
         return checkers
     known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
@@ -85,7 +86,7 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
                 f"--system: your system promises {promise!r}, which is not a known guarantee;"
                 f" use one of {known}"
             ) from None
-    for checker in workload_of(options).checkers():
+    for checker in all_checkers(workload_of(options)):
         match checker:
             case TransactionChecker(models=models):
                 wanted = _SERIAL.get(promise) or model

@@ -282,7 +282,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
     try:
         typed = catalogue.settings(peer.workload, asked.options)
         for setting in typed:
-            if not catalogue.is_judged_by(peer.workload, setting):
+            if not catalogue.is_judged_by(catalogue.workload(peer.workload), setting):
                 raise BadInput(
                     f"--option {setting}: it tells the clients of a run what to do, and does not"
                     " change how a history is judged; leave it out"
@@ -292,7 +292,11 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
     except BadOption as error:
         raise BadInput(f"--option: {error}") from error
     # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
-    judges = [each for each in chosen.checkers() if is_run or not isinstance(each, VacuityChecker)]
+    judges = [
+        each
+        for each in catalogue.all_checkers(chosen)
+        if is_run or not isinstance(each, VacuityChecker)
+    ]
     return CheckSpec(
         name=f"--workload {name}",
         codec=chosen.codec,

@@ -35,7 +35,7 @@ from hearsay.histories.columns import SAMPLES, observing, to_columns
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.peers import PEERS
 from tests.ops import op_of
 
@@ -65,7 +65,7 @@ def checkers() -> Iterator[tuple[str, Checker]]:
         for checker in check_spec_of(CheckOptions(workload=name)).checkers:
             yield f"history of {name}", checker
     for name, workload in WORKLOADS.items():
-        for checker in workload.checkers():
+        for checker in all_checkers(workload):
             yield f"run of {name}: {checker.name}", checker
 
 

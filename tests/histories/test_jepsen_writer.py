@@ -16,7 +16,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos
 from hearsay.judging.judge import judge
-from hearsay.workloads.catalogue import workload
+from hearsay.workloads.catalogue import all_checkers, workload
 from tests.ops import op_of
 
 
@@ -65,7 +65,7 @@ def test_faults_survive(tmp_path: Path) -> None:
 
 def test_a_violation_survives(tmp_path: Path) -> None:
     history = history_of(Ok(), Ok((3,)), Ok((1,)), Indeterminate("time-out"))
-    (checker,) = (c for c in workload("register").checkers() if c.name == "linearizable")
+    (checker,) = (c for c in all_checkers(workload("register")) if c.name == "linearizable")
     assert isinstance(judge(checker, history, Budget()), Invalid)
     again = read_back(history, tmp_path / "history.edn", Registers()).history
     assert isinstance(judge(checker, again, Budget()), Invalid)

@@ -12,7 +12,7 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Acquire, Call, Failed, Ok, Outcome, Release
 from hearsay.histories.op import Nanos
 from hearsay.system_under_test.names import MS
-from hearsay.workloads.catalogue import workload
+from hearsay.workloads.catalogue import all_checkers, workload
 from hearsay.workloads.generators.simulation import SimulatedCall, history_of, simulate
 
 CALLS = 200
@@ -68,5 +68,5 @@ def test_a_process_holds_its_lock_as_long_as_it_is_told_and_makes_no_other_call(
 
 @pytest.mark.parametrize(("lease_ms", "expected"), [(1_000, Valid), (50, Invalid)])
 def test_a_lease_that_ends_while_its_owner_works_is_found(lease_ms: int, expected: type) -> None:
-    checker, *_ = workload("lock").checkers()
+    checker, *_ = all_checkers(workload("lock"))
     assert isinstance(checker.check(history_of(played(70, lease_ms)), Budget()), expected)

@@ -27,7 +27,7 @@ from hearsay.runs.resolve import check_options, workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import SECOND
-from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run
 from tests.sampling import deep_after
@@ -147,7 +147,7 @@ def found_by_workload(simulated: Simulated) -> set[str]:
     history = simulated.history()
     verdicts = [
         judge(checker, history, Budget())
-        for checker in workload_of(simulated.plan.options).checkers()
+        for checker in all_checkers(workload_of(simulated.plan.options))
     ]
     invalid = [verdict for verdict in verdicts if isinstance(verdict, Invalid)]
     return {anomaly.kind for verdict in invalid for anomaly in verdict.anomalies}

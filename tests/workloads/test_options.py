@@ -20,7 +20,7 @@ from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
 from hearsay.workloads.keyed import KeyDistribution, pick
-from hearsay.workloads.options import Option, Setting, check_setting
+from hearsay.workloads.options import Option, Setting
 
 
 def played(chosen: Workload, calls: int = 1_000) -> list[SimulatedCall]:
@@ -43,7 +43,9 @@ def extremes(option: Option) -> tuple[Setting, ...]:
     """Return all choices of an enum option, or the lowest and a high value of a numeric one."""
     if option.words:
         return option.words
-    return option.least, min(option.most, option.least + 1000)
+    assert option.bounds is not None
+    least, most = option.bounds
+    return least, min(most, least + 1000)
 
 
 @pytest.mark.parametrize("name", WORKLOADS)
@@ -64,13 +66,13 @@ def test_every_option_can_be_what_it_says_it_may_be(name: str) -> None:
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_a_setting_that_is_the_default_changes_nothing(name: str) -> None:
     defaults = {option.name: option.default for option in options(name)}
-    assert workload(name, defaults) == workload(name) == WORKLOADS[name]
+    assert options(workload(name, defaults)) == options(name)
 
 
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_an_option_out_of_bounds_is_refused_by_name(name: str) -> None:
     for option in options(name):
-        for wrong in ("", "many", "-1", "1.5", option.most + 1):
+        for wrong in ("", "many", "-1", "1.5", max(option.bounds or [0]) + 1):
             with pytest.raises(BadOption, match=f"^{option.name}: "):
                 settings(name, [f"{option.name}={wrong}"])
 
@@ -169,7 +171,7 @@ def test_every_workload_says_what_it_finds_and_what_it_misses(name: str) -> None
 
 
 def test_an_option_that_is_a_number_is_read_as_one() -> None:
-    number = Option(name="n", meaning="", default=3, least=2, most=4)
-    assert check_setting(number, "4") == 4
+    number = Option(attribute="n", kind=int, bounds=(2, 4))
+    assert number.parse("4") == 4
     with pytest.raises(BadOption, match="n: 5 is not in the range 2 to 4"):
-        check_setting(number, 5)
+        number.parse(5)

@@ -24,7 +24,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos
-from hearsay.workloads.catalogue import WORKLOADS, workload
+from hearsay.workloads.catalogue import WORKLOADS, all_checkers, workload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
 from tests.ops import op_of
@@ -133,7 +133,7 @@ def judged(done: list[SimulatedCall]) -> Verdict:
         for index, one in enumerate(done)
     ]
     history = History.of(ops)
-    return combine(checker.check(history, Budget()) for checker in WORKLOAD.checkers())
+    return combine(checker.check(history, Budget()) for checker in all_checkers(WORKLOAD))
 
 
 @pytest.mark.parametrize("seed", range(3))

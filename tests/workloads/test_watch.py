@@ -11,7 +11,7 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Outcome, Poll, Scalar, Send, Txn
 from hearsay.histories.op import Nanos
 from hearsay.system_under_test.names import MS
-from hearsay.workloads.catalogue import workload
+from hearsay.workloads.catalogue import all_checkers, workload
 from hearsay.workloads.generators.simulation import history_of, simulate
 
 RECONNECTED = 10
@@ -57,7 +57,7 @@ def test_an_event_that_is_lost_when_a_watch_reconnects_is_found(
     watch = workload("watch")
     answer = Store(forgets=forgets).answer
     done = simulate(watch.generator(random.Random(1)), concurrency=5, answer=answer, calls_max=300)
-    checker, *_ = watch.checkers()
+    checker, *_ = all_checkers(watch)
     verdict = checker.check(history_of(done), Budget())
     assert isinstance(verdict, expected)
     if isinstance(verdict, Invalid):

@@ -13,8 +13,9 @@ The caller must report every completed call with ``update``.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from typing import Final, Protocol, TypeAlias, assert_never
 
 from hearsay.histories.call import Call, Outcome
@@ -76,38 +77,55 @@ class Completion:
 
 
 class Generator(Protocol):
-    def next(self, context: Context) -> tuple[Step, Generator]: ...
+    """Decides which process makes which call, and when; any class with these methods is one.
 
-    def update(self, completion: Completion) -> Generator: ...
-
-
-@dataclass(frozen=True, slots=True)
-class Sequence:
-    """Makes these calls in order; each goes to the process that has been idle longest."""
-
-    calls: tuple[Call, ...]
+    Neither method changes the generator: each returns its successor, which is used from then on.
+    """
 
     def next(self, context: Context) -> tuple[Step, Generator]:
-        if not self.calls:
+        """Return ``Invoke`` for one of ``context.free``, ``Pending()`` or ``Exhausted()``."""
+
+    def update(self, completion: Completion) -> Generator:
+        """Return the generator that knows of this call's end; ``self`` if it does not care."""
+
+
+class Calls:
+    """Makes these calls in order; each goes to the process that has been idle longest.
+
+    The calls may be endless.  Each is taken from the iterator once and then remembered, so that
+    asking again gives the same answer (law 1).
+    """
+
+    __slots__ = ("_first", "_rest", "_source")
+
+    def __init__(self, calls: Iterable[Call]) -> None:
+        self._source: Iterator[Call] = iter(calls)
+        self._first: tuple[Call, ...] = ()
+        self._rest: Calls | None = None
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if self._rest is None:
+            self._first, self._rest = tuple(islice(self._source, 1)), Calls(self._source)
+        if not self._first:
             return EXHAUSTED, self
         if not context.free:
             return PENDING, self
-        return Invoke(context.free[0], self.calls[0]), Sequence(self.calls[1:])
+        return Invoke(context.free[0], self._first[0]), self._rest
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
 
 
-def once(call: Call) -> Sequence:
+def once(call: Call) -> Calls:
     """Return a generator of this one call."""
-    return Sequence((call,))
+    return Calls((call,))
 
 
 @dataclass(frozen=True, slots=True)
 class Repeat:
     """Starts ``original`` again whenever it is exhausted, for ``times`` rounds or for ever.
 
-    Each round must make at least one call.
+    Repeating an empty generator gives an empty one.
     """
 
     original: Generator
@@ -120,7 +138,8 @@ class Repeat:
         step, after = (self.current or self.original).next(context)
         if not isinstance(step, Exhausted):
             return step, Repeat(self.original, self.times, after)
-        assert self.current is not None, "an empty generator cannot be repeated"
+        if self.current is None:
+            return EXHAUSTED, self
         left = None if self.times is None else self.times - 1
         return Repeat(self.original, left).next(context)
 
@@ -235,23 +254,6 @@ class Mix:
 
     def update(self, completion: Completion) -> Generator:
         return Mix(tuple(inner.update(completion) for inner in self.inners), self.draws)
-
-
-@dataclass(frozen=True, slots=True)
-class Filter:
-    """Wraps the generator ``inner``, and skips each call for which ``keep(call)`` is false."""
-
-    keep: Callable[[Call], bool]
-    inner: Generator
-
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        step, inner = self.inner.next(context)
-        while isinstance(step, Invoke) and not self.keep(step.call):
-            step, inner = inner.next(context)
-        return step, Filter(self.keep, inner)
-
-    def update(self, completion: Completion) -> Generator:
-        return Filter(self.keep, self.inner.update(completion))
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from hearsay.nemesis.kinds import (
     variants_of,
 )
 from hearsay.system_under_test.names import NodeId
-from hearsay.workloads.catalogue import WORKLOADS, about, options, workload
+from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, options, workload
 from hearsay.workloads.options import Option
 
 FIVE: Final = tuple(NodeId(f"n{number}") for number in range(5))
@@ -97,7 +97,7 @@ def _summary(name: str) -> str:
 
 
 def _checkers(name: str) -> tuple[Checker, ...]:
-    return workload(name).checkers()
+    return all_checkers(workload(name))
 
 
 def _workload_json(name: str) -> dict[str, Any]:

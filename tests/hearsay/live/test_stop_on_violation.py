@@ -15,7 +15,7 @@ from hearsay.histories.op import Nanos, ProcessId
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
-from hearsay.workloads.catalogue import workload
+from hearsay.workloads.catalogue import all_checkers, workload
 
 
 class Onlooker:
@@ -62,7 +62,7 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     assert is_bad == bool(stopped), "another seed is needed"
     reasons: list[str] = []
     stopper = StopOnViolation(
-        Onlooker(), monitor_for("register", workload("register").checkers()), reasons.append
+        Onlooker(), monitor_for("register", all_checkers(workload("register"))), reasons.append
     )
     seen = 0
     for event in run.events:

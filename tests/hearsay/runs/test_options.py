@@ -104,7 +104,7 @@ def test_options_reach_the_workload_and_its_clients() -> None:
     options = RunOptions(
         seed=1, workload="list", workload_options={"reads-percent": 90, "clients": "roaming"}
     )
-    assert getattr(workload_of(options).options, "reads_percent") == 90  # noqa: B009
+    assert getattr(workload_of(options), "reads_percent") == 90  # noqa: B009
     assert clients_of(options).clients is Contact.ROAMING
 
 

@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.system_under_test.names import MS, NodeId
-from hearsay.workloads.catalogue import workload
+from hearsay.workloads.catalogue import all_checkers, workload
 from tests.system_under_test.gossip_raft.watched import done
 
 WORKERS: Final = 3
@@ -135,7 +135,7 @@ class ClusterMachine(RuleBasedStateMachine):
             problem = disagreement(self._cluster.nodes, self._cluster.statuses())
         verdict = self.monitor.finish()
         assert not isinstance(verdict, Invalid), verdict
-        for checker in self.workload.checkers():
+        for checker in all_checkers(self.workload):
             verdict = checker.check(pair(self.events), Budget())
             assert not isinstance(verdict, Invalid), verdict
 

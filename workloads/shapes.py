@@ -1,0 +1,121 @@
+"""The shapes of answers: what a client must put into ``Ok`` for each call of a workload.
+
+A shape says nothing about content.  A wrong shape is the client's mistake, and would make checkers
+misread the answer; wrong content is the system's fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from hearsay.histories.call import Call, Txn
+
+Answers: TypeAlias = Mapping[type[Call], Any]
+"""Maps each class of calls to a ``Shape``, a type, or ``None`` for ``Ok()``.
+
+``Txn`` maps to such a mapping for its steps.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """The shape of an answer that no type describes, for ``Workload.answers``.
+
+    For example::
+
+        Shape("[job, deadline]", "the job, and its deadline in ms", lambda it: len(it) == 2)
+
+    Attributes:
+        form: How the answer is written, as it stands in ``Ok((form,))``.
+        meaning: What it holds.
+        fits: Takes the answer, with lists as tuples, and returns whether it has this shape.
+        may_lack: True if ``Ok()`` is an answer, too.
+    """
+
+    form: str
+    meaning: str
+    fits: Callable[[Any], bool]
+    may_lack: bool = False
+
+
+def is_single(value: object) -> bool:
+    """Return whether ``value`` is a number, a text or ``None``: no collection, and no bytes."""
+    return value is None or isinstance(value, int | float | str)
+
+
+def is_list(value: object) -> bool:
+    """Return whether ``value`` is a list of single values, or ``None`` for an absent one."""
+    return value is None or (isinstance(value, tuple) and all(map(is_single, value)))
+
+
+VALUE: Final = Shape("value", "the value, or None if the key is absent", is_single)
+ELEMENTS: Final = Shape("[element, ...]", "all elements; [] or None if there are none", is_list)
+
+
+def shape_of(declared: Any) -> Shape | None:
+    """Return the shape that an entry of ``Workload.answers`` stands for; ``None`` for ``Ok()``.
+
+    Raises:
+        TypeError: It is neither a shape nor a type of values.
+    """
+    if declared is None or isinstance(declared, Shape):
+        return declared
+    msgspec.inspect.type_info(declared)
+
+    def fits(value: object) -> bool:
+        try:
+            msgspec.convert(value, declared, builtin_types=(bytes,))
+        except msgspec.ValidationError:
+            return False
+        return True
+
+    return Shape(declared.__name__ if type(declared) is type else str(declared), "", fits)
+
+
+def shapes_of(answers: Answers) -> dict[type[Call], Any]:
+    """Return ``answers`` with a ``Shape`` for each type.  Raises what ``shape_of`` raises."""
+    return {
+        kind: shapes_of(declared) if isinstance(declared, Mapping) else shape_of(declared)
+        for kind, declared in answers.items()
+    }
+
+
+def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
+    """Return whether ``Ok(values)`` has the shape of ``call``, or no shape is declared for it."""
+    if type(call) not in shapes:
+        return True
+    shape = shapes[type(call)]
+    if isinstance(call, Txn) and isinstance(shape, Mapping):
+        wanted = [each for step in call.micro if (each := shape.get(type(step))) is not None]
+    else:
+        wanted = [] if shape is None or (shape.may_lack and not values) else [shape]
+    return len(values) == len(wanted) and all(
+        each.fits(value) for each, value in zip(wanted, values, strict=True)
+    )
+
+
+def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:
+    """Yield each call, as "Read(key)", with the shape of its answer; steps are indented."""
+    for kind, shape in shapes.items():
+        if not isinstance(shape, Mapping):
+            yield signature_of(kind), _describe(shape, "Ok(({},))", "Ok()")
+            continue
+        yield signature_of(kind), "Ok((...)) with the values of the steps in micro, in order:"
+        for step, part in shape.items():
+            yield f"  {signature_of(step)}", f"  {_describe(part, '{}', 'no value')}"
+
+
+def signature_of(kind: type[Call]) -> str:
+    """Return the name of a class of calls with its fields: "Write(key, value)"."""
+    return f"{kind.__name__}({', '.join(getattr(kind, '__match_args__', ()))})"
+
+
+def _describe(shape: Shape | None, around: str, nothing: str) -> str:
+    if shape is None:
+        return nothing
+    form = around.format(shape.form) + (f" or {nothing}" if shape.may_lack else "")
+    return f"{form}: {shape.meaning}" if shape.meaning else form
