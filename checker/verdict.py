@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import Enum
-from typing import Final, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias, assert_never
+
+from msgspec import UNSET
 
 from hearsay.histories.quantities import counted_phrase
 
@@ -36,12 +38,25 @@ class Dependency:
     why: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Anomaly:
-    """One violation, with its evidence.
+    """One violation, with its evidence; a checker is a function that yields these.
+
+    For example::
+
+        def lists_are_sorted(history):
+            for op in history:
+                if isinstance(op.call, ListNames) and isinstance(op.outcome, Ok):
+                    if list(op.outcome.values[0]) != sorted(op.outcome.values[0]):
+                        yield Anomaly("unsorted-list", "the names are out of order", ops=[op])
+
+    Put the function into ``Workload.checkers``.  It gets every ``Op``, in the order in which the
+    calls began, also those that failed or whose outcome is unknown.  It needs only ``kind``,
+    ``explanation`` and ``ops``.  The first ten anomalies of each kind are shown, the rest counted.
 
     Attributes:
         kind: Its name in the literature ("nonlinearizable", "election safety").
+        ops: The operations that show it.  They are kept as ``evidence``, by their indices.
         source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
         evidence: Indices of the operations that suffice to show it, ascending; empty if node events
             show it instead.
@@ -64,9 +79,11 @@ class Anomaly:
     """
 
     kind: str
-    source: str
-    evidence: tuple[int, ...]
     explanation: str
+    _: KW_ONLY
+    ops: Any = field(default=UNSET, repr=False)  # An ``InitVar``, which msgspec could not decode.
+    source: str = ""
+    evidence: tuple[int, ...] = ()
     details: tuple[str, ...] = ()
     at: int | None = None
     since: int | None = None
@@ -78,6 +95,15 @@ class Anomaly:
     diagnosis: str = ""
     rule: str = ""
     until: int | None = None
+
+    def __post_init__(self) -> None:
+        if self.ops is UNSET:
+            return
+        indices = {getattr(op, "index", None) for op in self.ops}
+        if not all(isinstance(index, int) for index in indices):
+            raise TypeError(f"ops is {self.ops!r:.60}, not a list of the history's operations")
+        object.__setattr__(self, "evidence", tuple(sorted({*self.evidence, *indices})))
+        object.__setattr__(self, "ops", UNSET)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

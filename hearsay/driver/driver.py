@@ -127,7 +127,7 @@ class Driver:
         self,
         options: DriverOptions,
         generator: Generator,
-        final_generator: Callable[[Iterable[Call]], Generator],
+        final_generator: Callable[[Sequence[Call]], Generator],
         faults: Sequence[FaultTime] = (),
     ) -> None:
         """Prepare a run.

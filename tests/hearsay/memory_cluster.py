@@ -173,8 +173,9 @@ def _setting(rng: random.Random, option: Option) -> Setting:
     """Draw a setting; a number is at most twice its default, so that it suits a short run."""
     if option.words:
         return rng.choice(option.words)
-    most = max(option.least + 5, 2 * int(option.default))
-    return rng.randint(option.least, min(option.most, most))
+    assert option.bounds is not None
+    least, most = option.bounds
+    return rng.randint(least, min(most, max(least + 5, 2 * int(option.default))))
 
 
 class _Replica:

@@ -191,7 +191,7 @@ def virtual_run(
     *,
     options: DriverOptions | None = None,
     faults: Sequence[FaultTime] = (),
-    final_generator: Callable[[Iterable[Call]], Generator] = final_reads,
+    final_generator: Callable[[Sequence[Call]], Generator] = final_reads,
 ) -> Run:
     """Prepare a run without starting it; by default with 3 clients and 10 s."""
     return Run(Driver(options or some_options(), generator, final_generator, faults), client)

@@ -143,10 +143,8 @@ def _request(call: Call, consistency: Consistency) -> Request:
             return Execute((core.Increment(key, 1),))
         case Transfer(source=source, target=target, amount=amount):
             return Execute((core.Increment(source, -amount), core.Increment(target, amount)))
-        case Remove() | Acquire() | Release():
-            raise UnsupportedCall(call)
         case _:
-            assert_never(call)
+            raise UnsupportedCall(call)
 
 
 def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:

@@ -41,7 +41,7 @@ from hearsay.workloads.generators.base import (
     Limit,
     Phases,
     Repeat,
-    Sequence,
+    Calls,
     Stagger,
     Step,
     once,
@@ -324,7 +324,7 @@ def test_phases_are_a_barrier() -> None:
         yield (900 if call.key == "slow" else 1) * MS, answer(call)
 
     calls = (Read("fast"), Read("slow"), Read("fast"))
-    run = virtual_run(Phases((Sequence(calls), once(Read("last")))), slow_at_first).run()
+    run = virtual_run(Phases((Calls(calls), once(Read("last")))), slow_at_first).run()
     ops = [op for op in pair(run.events).ops if op.call.key in ("slow", "last")]
     assert ops[1].invoked >= ops[0].completed == 900 * MS
 

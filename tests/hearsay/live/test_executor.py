@@ -27,7 +27,7 @@ from hearsay.system_under_test.names import MS
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.base import DeathWatch
 from hearsay.wall_clock import RunClock
-from hearsay.workloads.generators.base import Sequence
+from hearsay.workloads.generators.base import Calls
 
 
 class Client:
@@ -105,8 +105,8 @@ async def campaign(
             operation_timeout=Nanos(50 * MS),
             recovery_max=Nanos(50 * MS),
         ),
-        Sequence(tuple(calls)),
-        lambda _: Sequence((Write("last", 1),)),
+        Calls(tuple(calls)),
+        lambda _: Calls((Write("last", 1),)),
         [FaultTime(Nanos(0), Nanos(MS))],
     )
     kill = Timed(at_ns=names.Nanos(0), duration_ns=names.Nanos(MS), fault=Kill(Leader()))

@@ -22,7 +22,6 @@ from hearsay.workloads.generators.base import (
     Context,
     EachWorker,
     Exhausted,
-    Filter,
     Generator,
     Invoke,
     Limit,
@@ -30,23 +29,16 @@ from hearsay.workloads.generators.base import (
     Pending,
     Phases,
     Repeat,
-    Sequence,
+    Calls,
     Stagger,
     TimeLimit,
     once,
 )
 from hearsay.workloads.generators.combinators import (
-    AnyOf,
-    CycleTimes,
     Delay,
-    EachProcess,
-    FlipFlop,
-    Map,
-    ProcessLimit,
     Reserve,
     Sleep,
     UntilOk,
-    on_workers,
 )
 from hearsay.workloads.generators.draws import Draws, draw
 from hearsay.workloads.generators.simulation import Answer, SimulatedCall, simulate
@@ -76,14 +68,13 @@ def run(generator: Generator, answers: Answer, concurrency: int = 5) -> list[Sim
 
 
 @st.composite
-def generators(draw_: st.DrawFn, depth: int = 3) -> Generator:
+def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator:
     """Draw any small generator that comes to an end."""
     if depth == 0:
-        keys = draw_(st.lists(st.sampled_from("xyz"), min_size=1, max_size=5))
-        return Sequence(tuple(map(Read, keys)))
-    inner = generators(depth=depth - 1)
+        return Calls(map(Read, draw_(st.lists(st.sampled_from(keys), min_size=1, max_size=5))))
+    inner = generators(depth=depth - 1, keys=keys)
     draws = Draws(draw_(st.integers(0, 99)))
-    match draw_(st.integers(0, 17)):
+    match draw_(st.integers(0, 11)):
         case 0:
             return Limit(draw_(st.integers(0, 9)), draw_(inner))
         case 1:
@@ -97,29 +88,17 @@ def generators(draw_: st.DrawFn, depth: int = 3) -> Generator:
         case 5:
             return EachWorker(draw_(inner))
         case 6:
-            return Repeat(once(Read("r")), draw_(st.integers(0, 5)))
+            return Repeat(once(Read(keys[0])), draw_(st.integers(0, 5)))
         case 7:
-            return Filter(lambda call: call != Read("y"), draw_(inner))
-        case 8:
             return Delay(Nanos(draw_(st.integers(1, 100 * MS))), draw_(inner))
-        case 9:
-            return AnyOf(tuple(draw_(st.lists(inner, max_size=3))))
-        case 10:
-            return FlipFlop(draw_(inner), draw_(inner))
-        case 11:
-            return Map(lambda call: Write(call.key, 1), draw_(inner))
-        case 12:
-            return ProcessLimit(draw_(st.integers(0, 5)), draw_(inner))
-        case 13:
+        case 8:
             return UntilOk(draw_(inner))
-        case 14:
-            return EachProcess(draw_(generators(depth=0)))
-        case 15:
+        case 9:
             return Reserve(((1, draw_(inner)),), draw_(inner))
-        case 16:
+        case 10:
             return Phases((Sleep(Nanos(draw_(st.integers(1, SECOND)))), draw_(inner)))
         case _:
-            return draw_(generators(depth=0))
+            return draw_(generators(depth=0, keys=keys))
 
 
 @given(generator=generators(), seed=st.integers(0, 99), concurrency=st.integers(1, 4))
@@ -239,19 +218,16 @@ def test_a_mixture_is_even_and_outlives_its_parts() -> None:
 
 
 def test_phases_wait_for_the_slowest_call() -> None:
-    slow_first = Phases((Sequence((Read("a"), Read("b"))), once(Read("c"))))
+    slow_first = Phases((Calls((Read("a"), Read("b"))), once(Read("c"))))
     done = run(slow_first, lambda call, now: (Nanos(9 if call.key == "a" else 1), Ok((None,))))  # noqa: ARG005
     assert [(one.call.key, one.invoked) for one in done] == [("a", 0), ("b", 0), ("c", 9)]
 
 
-@given(inners=st.lists(generators(depth=2), max_size=4), seed=st.integers(0, 99))
-def test_phases_synchronise_whatever_they_consist_of(inners: list[Generator], seed: int) -> None:
-    phases = Phases(
-        tuple(
-            Map(lambda _, number=number: Read(str(number)), inner)  # type: ignore[misc]
-            for number, inner in enumerate(inners)
-        )
-    )
+@given(inners=st.tuples(*(generators(depth=2, keys=key) for key in "012")), seed=st.integers(0, 99))
+def test_phases_synchronise_whatever_they_consist_of(
+    inners: tuple[Generator, ...], seed: int
+) -> None:
+    phases = Phases(inners)
     done = run(phases, chance(seed), 3)
     over = 0
     for number in range(len(inners)):
@@ -263,7 +239,7 @@ def test_phases_synchronise_whatever_they_consist_of(inners: list[Generator], se
 @pytest.mark.parametrize("seed", range(5))
 def test_each_worker_makes_every_call_once_though_processes_are_retired(seed: int) -> None:
     calls = (Read("x"), Read("y"), Read("z"))
-    done = run(EachWorker(Sequence(calls)), chance(seed), concurrency=7)
+    done = run(EachWorker(Calls(calls)), chance(seed), concurrency=7)
     for worker in range(7):
         mine = [one.call for one in done if one.process % 7 == worker]
         assert tuple(mine) == calls
@@ -278,14 +254,8 @@ def test_phases_of_one_worker_do_not_wait_for_the_others() -> None:
 
 
 def test_repeat_starts_again_as_often_as_told() -> None:
-    twice = Repeat(Sequence((Read("x"), Read("y"))), 2)
+    twice = Repeat(Calls((Read("x"), Read("y"))), 2)
     assert [one.call.key for one in run(twice, takes(1), 1)] == ["x", "y", "x", "y"]
-
-
-def test_filter_leaves_out_what_is_not_wanted() -> None:
-    both = Sequence((Read("x"), Read("y"), Read("x")))
-    kept = Filter(lambda call: call.key == "x", both)
-    assert len(run(kept, takes(1))) == 2
 
 
 @given(interval=st.integers(1, 50 * MS), seed=st.integers(0, 99))
@@ -315,7 +285,7 @@ def endless(key: str) -> Generator:
 
 
 def test_reserved_workers_are_all_there_are_to_their_generator() -> None:
-    each = EachWorker(Sequence((Read("a"), Read("b"))))
+    each = EachWorker(Calls((Read("a"), Read("b"))))
     done = run(Reserve(((2, each),), once(Read("c"))), chance(3), concurrency=5)
     assert Counter((one.process % 5, one.call.key) for one in done if one.call.key != "c") == {
         (worker, key): 1 for worker in (0, 1) for key in "ab"
@@ -323,19 +293,8 @@ def test_reserved_workers_are_all_there_are_to_their_generator() -> None:
 
 
 def test_workers_without_a_generator_stay_idle() -> None:
-    done = run(on_workers(2, Limit(9, READS)), takes(MS))
+    done = run(Reserve(((2, Limit(9, READS)),), Calls(())), takes(MS))
     assert {one.process for one in done} == {0, 1}
-
-
-def test_flip_flop_takes_turns() -> None:
-    done = run(FlipFlop(endless("x"), Sequence((Read("y"), Read("y")))), takes(MS), 1)
-    assert [one.call.key for one in done] == ["x", "y", "x", "y", "x"]
-
-
-def test_any_of_takes_whoever_can_call_now() -> None:
-    late = Phases((Sleep(Nanos(SECOND)), once(Read("late"))))
-    done = run(AnyOf((late, Limit(3, Delay(Nanos(400 * MS), endless("soon"))))), takes(MS), 1)
-    assert [one.call.key for one in done] == ["soon", "soon", "soon", "late"]
 
 
 def test_until_ok_goes_on_until_an_answer() -> None:
@@ -343,31 +302,6 @@ def test_until_ok_goes_on_until_an_answer() -> None:
     answers: Iterator[Outcome] = iter([lost, lost, Ok((1,)), Ok((1,))])
     done = run(UntilOk(READS), lambda call, now: (Nanos(MS), next(answers)), 1)  # noqa: ARG005
     assert len(done) == 3
-
-
-def test_a_process_limit_bounds_what_stays_open() -> None:
-    done = run(ProcessLimit(7, READS), lambda call, now: (Nanos(MS), Indeterminate("lost")))  # noqa: ARG005
-    assert len({one.process for one in done}) == len(done) == 7
-
-
-def test_each_process_begins_anew() -> None:
-    answers: Iterator[Outcome] = iter([Indeterminate("lost"), Ok((1,)), Ok((1,)), Ok((1,))])
-    each = EachProcess(Sequence((Read("a"), Read("b"))))
-    done = run(each, lambda call, now: (Nanos(MS), next(answers)), 1)  # noqa: ARG005
-    assert [(one.process, one.call.key) for one in done] == [(0, "a"), (1, "a"), (1, "b")]
-
-
-def test_cycle_times_gives_each_its_time() -> None:
-    day = CycleTimes(((Nanos(30 * MS), endless("day")), (Nanos(10 * MS), endless("night"))))
-    done = run(TimeLimit(Nanos(80 * MS), day), takes(MS), 1)
-    for one in done:
-        assert (one.invoked % (40 * MS) < 30 * MS) == (one.call.key == "day")
-    assert Counter(one.call.key for one in done) == {"day": 60, "night": 20}
-
-
-def test_map_changes_calls() -> None:
-    done = run(Map(lambda call: Write(call.key, 7), Limit(3, READS)), takes(MS))
-    assert [one.call for one in done] == [Write("x", 7)] * 3
 
 
 def test_the_longest_idle_process_calls_next() -> None:
