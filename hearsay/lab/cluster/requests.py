@@ -30,7 +30,6 @@ from hearsay.histories.call import (
     Put,
     Read,
     Release,
-    Remove,
     Scalar,
     Send,
     Transfer,

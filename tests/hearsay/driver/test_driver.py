@@ -34,6 +34,7 @@ from hearsay.seeds import derive
 from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
+    Calls,
     Completion,
     Context,
     EachWorker,
@@ -41,7 +42,6 @@ from hearsay.workloads.generators.base import (
     Limit,
     Phases,
     Repeat,
-    Calls,
     Stagger,
     Step,
     once,

@@ -11,13 +11,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read, Write
+from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
 from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
     BACKLOG_INTERVALS_MAX,
     EXHAUSTED,
+    Calls,
     Completion,
     Context,
     EachWorker,
@@ -29,7 +30,6 @@ from hearsay.workloads.generators.base import (
     Pending,
     Phases,
     Repeat,
-    Calls,
     Stagger,
     TimeLimit,
     once,
