@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from hearsay.checker.base import Inconsistent, Model
+    from hearsay.checker.verdict import Anomaly
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -55,10 +56,14 @@ if TYPE_CHECKING:
     from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
     from hearsay.systems.maelstrom.network import MaelstromNetwork
     from hearsay.testing import check
+    from hearsay.workloads.base import Workload
+    from hearsay.workloads.options import option
+    from hearsay.workloads.shapes import Shape
 
 __all__ = [
     "Acquire",
     "Add",
+    "Anomaly",
     "Append",
     "Call",
     "Client",
@@ -86,18 +91,25 @@ __all__ = [
     "Release",
     "Remove",
     "Send",
+    "Shape",
     "Step",
     "System",
     "Transfer",
     "Txn",
+    "Workload",
     "Write",
     "check",
     "find_program",
     "freeze",
     "in_steps",
+    "option",
 ]
 
 _ELSEWHERE: Final = {
+    "Anomaly": "checker.verdict",
+    "Shape": "workloads.shapes",
+    "Workload": "workloads.base",
+    "option": "workloads.options",
     "Client": "systems.interface.system",
     "MaelstromClient": "systems.maelstrom.client",
     "MaelstromError": "systems.maelstrom.client",

@@ -184,7 +184,8 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
 
 
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
-    yield f"{anomaly.kind} ({anomaly.source}), found by the checker {checker!r}:"
+    source = anomaly.source and f" ({anomaly.source})"
+    yield f"{anomaly.kind}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
     if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         yield f"  (the rule: {rule})"
