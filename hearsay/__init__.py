@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
     from hearsay.histories.values import freeze
+    from hearsay.systems.interface.fault import fault
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
     from hearsay.systems.interface.steps import Step, in_steps
@@ -99,6 +100,7 @@ __all__ = [
     "Workload",
     "Write",
     "check",
+    "fault",
     "find_program",
     "freeze",
     "in_steps",
@@ -117,6 +119,7 @@ _ELSEWHERE: Final = {
     "Node": "systems.interface.node",
     "Step": "systems.interface.steps",
     "System": "systems.interface.system",
+    "fault": "systems.interface.fault",
     "find_program": "systems.interface.programs",
     "freeze": "histories.values",
     "in_steps": "systems.interface.steps",

@@ -23,7 +23,7 @@ from hearsay.report.from_run import store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.systems.file import prepare
+from hearsay.systems.file import load_catalogue, prepare
 from hearsay.systems.interface.system import System
 from hearsay.wall_clock import RunClock, deadline_after
 
@@ -86,7 +86,7 @@ def run_and_judge_live(
     Raises:
         BadInput, EnvironmentFailure, HistoryError: As ``run_live`` and ``analyze`` do.
     """
-    schedule = plan_faults(options)
+    schedule = plan_faults(options, load_catalogue(options, system))
     user_system, options = prepare(options, schedule, system)
     clock = RunClock()
     record = record_of(options, options.command(), (), clock.began_at, campaign=campaign)

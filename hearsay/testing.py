@@ -82,7 +82,7 @@ class LiveRuns:
         place = None if system is None else _place_of(system, self.module)
         loaded = system if isinstance(system, System) else None
         given = read_options(with_defaults({**typed, "system": place}, loaded))
-        run_options = live_options(given.pop("seed", SEED), given)
+        run_options = live_options(given.pop("seed", SEED), given, loaded)
         judged = run_and_judge_live(
             RunStore(self.scratch),
             run_options,

@@ -21,6 +21,10 @@ class NobodyToHit(NemesisError):
     """A fault has no node to hit: its targets are already down, or no majority would be left."""
 
 
+class Missed(NemesisError):
+    """A fault could not be injected into a node, or undone there; the message says why."""
+
+
 class UnsupportedFault(NemesisError):
     """The system lacks the capability that a fault needs."""
 

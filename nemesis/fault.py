@@ -18,6 +18,7 @@ from hearsay.nemesis.faults.clock import (
     SkewClock,
     StrobeClock,
 )
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.disk import (
     AnyDiskFault,
     FailSync,
@@ -62,6 +63,7 @@ __all__ = [
     "Bridge",
     "BumpClock",
     "CrashAt",
+    "Custom",
     "DriftClock",
     "FailSync",
     "Fault",
@@ -110,7 +112,7 @@ class HealAll(Struct, frozen=True, tag_field="kind", tag="heal-all"):
 
 
 Fault: TypeAlias = (
-    NetworkFault | ProcessFault | AnyClockFault | AnyDiskFault | MembershipFault | HealAll
+    NetworkFault | ProcessFault | AnyClockFault | AnyDiskFault | MembershipFault | Custom | HealAll
 )
 
 
@@ -121,6 +123,8 @@ def kind_of(fault: Fault) -> str:
     links' condition ("slow"), because checkers take a partition's own name ("isolate", "bridge") to
     mean a cut. An ``Impair`` fault is always named after its condition.
     """
+    if isinstance(fault, Custom):
+        return fault.name
     if isinstance(fault, Impair) or (isinstance(fault, Partition) and fault.how != CUT):
         return name_of(fault.condition)
     tag = fault.__struct_config__.tag

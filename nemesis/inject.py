@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar, assert_never
 
-from hearsay.nemesis.errors import UnsupportedFault
+from hearsay.nemesis.errors import Missed, UnsupportedFault
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
@@ -15,6 +15,7 @@ from hearsay.nemesis.target import NO_SOURCES, ChainRole, Resolved
 from hearsay.system_under_test.control import (
     Chained,
     Crashable,
+    Customized,
     Evidence,
     Fillable,
     Killable,
@@ -23,6 +24,7 @@ from hearsay.system_under_test.control import (
     Pausable,
     Reconfigurable,
     Skewable,
+    Staffed,
     SystemUnderTest,
     together,
 )
@@ -69,13 +71,15 @@ async def inject(
 
     Raises:
         NobodyToHit: All targets are down already, or hitting them would leave no majority.
+        Missed: The fault failed on each of its nodes.
         UnsupportedFault: The system lacks the capability.
         UnknownNode: The fault names a node that the system does not have.
         ImpossibleShape: The system has too few nodes for the shape.
     """
     check_supported((fault,), system)
     capable: Any = system  # The system has the capabilities that were just checked.
-    scene = Scene(system.nodes, await system.leader(), rng, await _sources(fault, system))
+    roles = system.nodes_by_role() if isinstance(system, Staffed) else {}
+    scene = Scene(system.nodes, await system.leader(), rng, await _sources(fault, system), roles)
     outage = Outage.of((other.fault, other.nodes) for other in held)
     links: frozenset[Link] = frozenset()
     match fault:
@@ -84,8 +88,7 @@ async def inject(
             did = [await fault.do(links, capable)]
             did += [Evidence(outage.lost_majority(hit.nodes, scene))] if fault.silences else []
         case NodeFault():
-            hit = outage.choose(fault, scene)
-            did = [await fault.do(node, capable) for node in hit.nodes]
+            hit, did = await _hit(fault, outage.choose(fault, scene), system)
         case HealAll():
             hit, did = Resolved(()), [Evidence(await heal_all(system))]
         case _:
@@ -98,6 +101,23 @@ async def inject(
         links=links,
         effect=together(did).effect,
     )
+
+
+async def _hit(
+    fault: NodeFault, aim: Resolved, system: SystemUnderTest
+) -> tuple[Resolved, list[Evidence]]:
+    """Inject ``fault`` into each node; return those that it did not miss, and what it did."""
+    hit, did = [], []
+    for node in aim.nodes:
+        try:
+            did.append(await fault.do(node, system))
+        except Missed as miss:
+            did.append(Evidence(f"missed {node}: {miss}", effect=False))
+        else:
+            hit.append(node)
+    if not hit:
+        raise Missed(together(did).words)
+    return Resolved(tuple(hit), aim.note), did
 
 
 async def _sources(fault: Fault, system: SystemUnderTest) -> Mapping[NodeId, NodeId]:
@@ -135,8 +155,8 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
 async def heal_all(system: SystemUnderTest) -> str:
     """Undo every fault that may be active, on all links and all nodes.
 
-    This heals links, clocks and disks, resumes paused nodes, starts dead nodes, and adds removed
-    nodes back to the cluster, in that order.
+    This heals links, clocks and disks, resumes paused nodes, starts dead nodes, undoes the system's
+    own faults, and adds removed nodes back to the cluster, in that order.
 
     The caller need not know which faults are active, and repeating the call is harmless. A step is
     skipped if the system lacks the capability for it.
@@ -163,6 +183,8 @@ async def heal_all(system: SystemUnderTest) -> str:
             await _try(system.resume(node), errors)
     if isinstance(system, Killable):
         await _try(system.start(*system.nodes), errors)
+    if isinstance(system, Customized):
+        said = "; ".join(filter(None, (said, await _try(system.end_faults(), errors))))
     if isinstance(system, Reconfigurable):
         readmitted = await _try(system.readmit(system.nodes), errors) or ""
         said = "; ".join(filter(None, (said, readmitted)))

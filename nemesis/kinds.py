@@ -8,7 +8,7 @@ only some variants: "bridge" selects the variants of "partition" that are bridge
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, TypeAlias, get_args
@@ -18,6 +18,7 @@ from hearsay.nemesis.fault import (
     Bridge,
     BumpClock,
     CrashAt,
+    Custom,
     DriftClock,
     FailSync,
     Fault,
@@ -25,7 +26,6 @@ from hearsay.nemesis.fault import (
     FlappingPrimary,
     FlipBit,
     Halves,
-    HealAll,
     Impair,
     Isolate,
     Kill,
@@ -52,7 +52,6 @@ from hearsay.nemesis.fault import (
     TransferLeadership,
     kind_of,
 )
-from hearsay.nemesis.faults.network import Imposed
 from hearsay.nemesis.partition import RING_MIN
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import (
@@ -67,7 +66,6 @@ from hearsay.nemesis.target import (
 )
 from hearsay.system_under_test.conditions import (
     RPC_FAULT_PHRASES,
-    CallCondition,
     Condition,
     Crowded,
     Distribution,
@@ -79,14 +77,7 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.system_under_test.control import (
-    Killable,
-    Moment,
-    Partitionable,
-    Pausable,
-    Skewable,
-    Terminable,
-)
+from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 DRIFT_PPM: Final = 4_000
@@ -107,9 +98,11 @@ class FaultSeries:
 
     def describe(self) -> str:
         """Return the series in words, such as "every 1.2 s, for 500 ms: kill the leader"."""
-        held = f"for {self.held_ns / 1e6:g} ms" if self.held_ns else "undone at once"
+        held = f", for {self.held_ns / 1e6:g} ms" if self.held_ns else ", undone at once"
+        if isinstance(self.faults[0], Custom):  # It is in a series if there is nothing to undo.
+            held = ""
         what = ", ".join(dict.fromkeys(fault.describe() for fault in self.faults))
-        return f"every {self.period_ns / 1e9:g} s, {held}: {what}"
+        return f"every {self.period_ns / 1e9:g} s{held}: {what}"
 
     def steps(self, at_ns: int, duration_ns: int) -> tuple[Timed, ...]:
         """Return the timed faults of this series, from ``at_ns`` on for about ``duration_ns``.
@@ -130,36 +123,26 @@ class FaultSeries:
 Variant: TypeAlias = Fault | FaultSeries
 
 
-def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
+def variants_of(
+    kind: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind] | None = None
+) -> Sequence[Variant]:
     """Return the variants of ``kind`` in a cluster of ``nodes``; there is at least one.
+
+    ``kinds`` are the stock kinds unless they are given.
 
     Raises:
         ImpossiblePlan: There is no such kind, or it needs more nodes.
     """
-    if kind in FAULT_KINDS:
-        least = FAULT_KINDS[kind].nodes_min
+    kinds = kinds or FAULT_KINDS
+    if kind in kinds:
+        least = kinds[kind].nodes_min
         if len(nodes) < least:
             raise ImpossiblePlan(f"{kind} needs at least {least} nodes; this run has {len(nodes)}")
-        return FAULT_KINDS[kind].variants(nodes)
+        return kinds[kind].variants(nodes)
     alone = tuple(fault for fault in _faults_of_all(nodes) if kind_of(fault) == kind)
     if not alone:
-        raise UnknownFault(kind, KINDS)
+        raise UnknownFault(kind, kinds)
     return alone
-
-
-def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
-    """Return the kinds of faults that a system with only these ``capabilities`` supports.
-
-    Kinds that act on single RPCs are always left out, because they also need a proxy that can parse
-    the system's protocol.
-    """
-
-    def suffers(fault: Fault) -> bool:
-        if isinstance(fault, Imposed) and isinstance(fault.condition, CallCondition):
-            return False
-        return isinstance(fault, HealAll) or set(fault.needs).issubset(capabilities)
-
-    return tuple(kind for kind in KINDS if all(map(suffers, faults_of(variants_of(kind, _SOME)))))
 
 
 def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
@@ -507,17 +490,5 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     },
 }
 KINDS: Final = tuple(FAULT_KINDS)
-_SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
+SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
 """The nodes of a sample cluster that is large enough for every variant of every kind."""
-
-ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
-"""The fault kinds that work on any system, because Unix signals and proxies are all they need."""
-ANY_CLOCK: Final = suffered_by((Skewable,))
-"""The fault kinds that act on clocks.  They work on any system that libfaketime can control."""
-ANY_LINES: Final = ("lossy",)
-"""The fault kinds that work on any system whose nodes send one message per line of text.
-
-"lossy" loses, repeats and reorders single messages, so a proxy must know where each one ends.
-"""
-ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
-"""The fault kinds that act on a node's files.  They work only on nodes that Hearsay starts."""

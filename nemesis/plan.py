@@ -8,8 +8,9 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
-from hearsay.nemesis.kinds import FaultSeries, Variant, variants_of
+from hearsay.nemesis.kinds import FaultSeries, Variant
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
@@ -58,6 +59,7 @@ def plan(
     pace: Pace | None = None,
     leader_first: bool = True,
     at_once: int = 1,
+    catalogue: Catalogue = STOCK,
 ) -> Schedule:
     """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
@@ -66,13 +68,14 @@ def plan(
 
     Args:
         rng: The only source of randomness.
-        kinds: Some of ``KINDS``, or names of single faults.  Without any there is only ``HealAll``.
+        kinds: Kinds, or names of single faults.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
         pace: The timing of the faults; the default gives six faults in 30 s.
         leader_first: True if each kind begins with the variant aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
+        catalogue: The faults that the system suffers.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not
@@ -85,7 +88,7 @@ def plan(
     pace = pace or Pace()
     # "lossy" keeps the last place that its former name gave it, so that seeds keep their schedules.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind))
-    variants = [variants_of(kind, nodes) for kind in ordered]
+    variants = [catalogue.variants(kind, nodes) for kind in ordered]
     steps: list[Timed] = []
     for _ in range(at_once if variants else 0):
         decks = [_dealt(rng, known, leader_first=leader_first) for known in variants]

@@ -43,6 +43,12 @@ class All(Struct, frozen=True, tag_field="role", tag="all"):
     """A target: every node."""
 
 
+class Role(Struct, frozen=True, tag_field="role", tag="role"):
+    """A target: a random node among those to which the system gives the role ``name``."""
+
+    name: str
+
+
 class Puller(Struct, frozen=True, tag_field="role", tag="puller"):
     """A target: a random node that pulls directly from the leader; failing that, any follower."""
 
@@ -57,7 +63,22 @@ class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
 """Roles that depend on which node pulls from which."""
-Target: TypeAlias = Named | Leader | Follower | AnyNode | Minority | All | ChainRole
+Target: TypeAlias = Named | Leader | Follower | AnyNode | Minority | All | ChainRole | Role
+
+WORDS: Final[Mapping[str, Target]] = {
+    str(target.__struct_config__.tag): target
+    for target in (
+        Leader(),
+        Follower(),
+        AnyNode(),
+        Minority(),
+        All(),
+        Puller(),
+        Relay(),
+        ChainEnd(),
+    )
+}
+"""The targets that users name by one word."""
 
 NO_SOURCES: Final[Mapping[NodeId, NodeId]] = {}
 _NO_LEADER: Final = "random node, because no leader is known"
@@ -74,6 +95,14 @@ class Resolved:
     note: str = ""
 
 
+def parse_target(text: str) -> Target:
+    """Return the target that one of ``WORDS`` names; any other text names a role.
+
+    "role:leader" names a role even if it is called like one of the words.
+    """
+    return WORDS[text] if text in WORDS else Role(text.removeprefix("role:"))
+
+
 def resolve(
     target: Target,
     nodes: Sequence[NodeId],
@@ -88,7 +117,7 @@ def resolve(
 
     Args:
         target: The target to resolve.
-        nodes: The nodes that may be hit, at least one.
+        nodes: The nodes that may be hit, at least one; for a ``Role``, they must all have it.
         leader: The node that leads, if that is known.
         rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
@@ -121,6 +150,8 @@ def resolve(
             return Resolved((rng.choice(found),), note)
         case AnyNode():
             return Resolved((rng.choice(nodes),))
+        case Role(name=name):
+            return Resolved((rng.choice(nodes),), name)
         case Minority():
             return _in_order(rng.sample(nodes, max(1, minority_size(len(nodes)))), nodes)
         case All():
@@ -145,6 +176,8 @@ def describe_target(target: Target) -> str:
             return "a follower"
         case AnyNode():
             return "a random node"
+        case Role(name=name):
+            return f"a random {name}"
         case Minority():
             return "a random minority"
         case All():

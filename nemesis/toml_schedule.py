@@ -12,10 +12,12 @@ from typing import Any, Final, get_args
 import msgspec
 
 from hearsay.histories.misfit import Field, misfit_of
+from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import Fault, HealAll
+from hearsay.nemesis.fault import Custom, Fault, HealAll
 from hearsay.nemesis.fitting import misfit
 from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
+from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.system_under_test.names import Nanos, NodeId
 
@@ -26,7 +28,7 @@ _TARGETS: Final = frozenset({"target", "source", "dest"})
 _WHEN: Final = frozenset({"at", "lasts", "every", "times"})
 
 
-def read(text: str, nodes: Sequence[NodeId]) -> Schedule:
+def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Schedule:
     """Return the schedule in ``text`` for a cluster of ``nodes``.  Its faults may be in any order.
 
     Raises:
@@ -46,7 +48,7 @@ def read(text: str, nodes: Sequence[NodeId]) -> Schedule:
         raise _wrong(text, ("fault",), "begin each fault with a line [[fault]]")
     steps: list[Timed] = []
     for number, table in enumerate(tables):
-        steps += _Table(table, text, number).steps(nodes, STEPS_MAX - len(steps))
+        steps += _Table(table, text, number, catalogue).steps(nodes, STEPS_MAX - len(steps))
     steps.sort(key=lambda step: step.at_ns)
     ended = max((step.at_ns + step.duration_ns for step in steps), default=0)
     healed = ended
@@ -64,7 +66,10 @@ def read(text: str, nodes: Sequence[NodeId]) -> Schedule:
 class _Table:
     """One ``[[fault]]`` table, with its position in the TOML text for error messages."""
 
-    def __init__(self, table: Mapping[str, Any], text: str, number: int) -> None:
+    def __init__(
+        self, table: Mapping[str, Any], text: str, number: int, catalogue: Catalogue
+    ) -> None:
+        self._catalogue = catalogue
         self._table = table
         self._text = text
         self._place: Field = ("fault", number)
@@ -85,7 +90,7 @@ class _Table:
                 "times", f"{times}: the last repetition ends after the limit of {_LONGEST}"
             )
         fault = self._fault()
-        if (found := misfit(fault, nodes)) is not None:
+        if (found := misfit(fault, nodes) or self._catalogue.refusal(fault)) is not None:
             raise self._wrong(*found)
         for number in range(times):
             yield Timed(at_ns=Nanos(at + number * every), duration_ns=Nanos(lasts), fault=fault)
@@ -103,6 +108,8 @@ class _Table:
     def _fault(self) -> Fault:
         given = {name: value for name, value in self._table.items() if name not in _WHEN}
         stored = _as_stored(given)
+        if (own := self._catalogue.own(given.get("kind"))) is not None:
+            stored = {**msgspec.to_builtins(own), **stored, "kind": "custom", "name": own.name}
         try:
             fault: Fault = msgspec.convert(stored, Fault)
         except msgspec.ValidationError as error:
@@ -139,7 +146,9 @@ class _Table:
         if stored != field and field in self._table and problem == "is missing":
             problem = f'{self._table[field]!r} is not a time; write it like "500 ms"'
         if field == "kind" and field in self._table:
-            kinds = (each.__struct_config__.tag for each in get_args(Fault) if each is not HealAll)
+            stock = (each for each in get_args(Fault) if each not in {HealAll, Custom})
+            kinds = [each.__struct_config__.tag for each in stock]
+            kinds += filter(self._catalogue.own, self._catalogue.kinds)
             problem += f"; choose one of {', '.join(kinds)}"
         return self._wrong(field, problem)
 
@@ -158,7 +167,7 @@ def _as_stored(given: Mapping[str, Any]) -> dict[str, Any]:
             case dict():
                 stored[name] = _as_stored(value)
             case str() if name in _TARGETS:
-                stored[name] = {"role": value}
+                stored[name] = msgspec.to_builtins(parse_target(value))
             case list() if name in _TARGETS:
                 stored[name] = {"role": "named", "nodes": value}
             case str() if (time := _nanoseconds(value)) is not None and time <= TIME_MAX_NS:

@@ -7,7 +7,7 @@ implements (``Killable``, ``Partitionable`` ...), tested with ``isinstance``.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final, Protocol, runtime_checkable
@@ -75,6 +75,13 @@ class Chained(Protocol):
 
 
 @runtime_checkable
+class Staffed(Protocol):
+    """A system whose nodes have roles, such as routers and shards."""
+
+    def nodes_by_role(self) -> Mapping[str, Sequence[NodeId]]: ...
+
+
+@runtime_checkable
 class Killable(Protocol):
     async def kill(self, node: NodeId) -> None:
         """Kill the node's process (SIGKILL); return when it is dead."""
@@ -138,9 +145,6 @@ class Reconfigurable(Protocol):
     Its methods report what they did, such as "n2 was removed", or why they did nothing.
     """
 
-    async def add(self, node: NodeId) -> Evidence:
-        """Add ``node``, which was removed earlier, back to the cluster."""
-
     async def remove(self, node: NodeId) -> Evidence:
         """Remove ``node`` from the cluster; its process goes on running."""
 
@@ -151,8 +155,25 @@ class Reconfigurable(Protocol):
         Return "" if there was nothing to do.
         """
 
-    async def transfer(self, target: NodeId | None) -> Evidence:
-        """Hand leadership to ``target``, or to the most up-to-date node if that is ``None``."""
+
+@runtime_checkable
+class Transferable(Protocol):
+    async def transfer(self, target: NodeId) -> Evidence:
+        """Hand leadership to ``target``; report that, or why nothing was done."""
+
+
+@runtime_checkable
+class Customized(Protocol):
+    """A system that has faults of its own, which it knows by name."""
+
+    async def begin_fault(self, name: str, node: NodeId) -> Evidence:
+        """Inject the fault into ``node``; raise ``Missed`` if that fails."""
+
+    async def end_fault(self, name: str, nodes: Sequence[NodeId]) -> Evidence:
+        """Undo the fault on those of ``nodes`` where it holds; raise ``Missed`` if that fails."""
+
+    async def end_faults(self) -> str:
+        """Undo all that still hold, and describe what was done."""
 
 
 @runtime_checkable

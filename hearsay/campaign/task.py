@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.driver.planning import apply_schedule, live_options, plan_faults
+from hearsay.driver.planning import live_options, plan_faults
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
@@ -51,7 +51,8 @@ class Task(Struct, frozen=True, kw_only=True):
         """Return a rough estimate of the run's duration, in seconds."""
         if not self.live:
             return SIMULATED_S
-        return apply_schedule(RunOptions(seed=self.seed, **self.given)).time_s + LIVE_OVERHEAD_S
+        options = RunOptions(seed=self.seed, **self.given)
+        return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
 
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if an option is wrong."""

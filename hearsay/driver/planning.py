@@ -14,10 +14,10 @@ from hearsay.errors import BadInput
 from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.limits import not_one_of
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, UnknownFault
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
-from hearsay.nemesis.kinds import ANY_CLOCK, ANY_FILES, ANY_LINES, ANY_SYSTEM, KINDS
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import ALL, GivenOptions, RunOptions
@@ -25,9 +25,10 @@ from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
 from hearsay.runs.schedule_file import load_schedule
 from hearsay.seeds import derive
-from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
+from hearsay.systems.file import load_catalogue
+from hearsay.systems.interface.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import Calls, Generator, Stagger
@@ -42,74 +43,63 @@ FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 
 
 def plan_faults(
-    options: RunOptions, *, pace: Pace | None = None, leader_first: bool = True
+    options: RunOptions,
+    catalogue: Catalogue | None = None,
+    *,
+    pace: Pace | None = None,
+    leader_first: bool = True,
 ) -> Schedule:
     """Return the schedule of faults for a run, drawn from its seed or read from its file.
 
+    ``catalogue`` has the faults of its system; if it is not given, that system is loaded.
+
     Raises:
-        BadInput: A kind of fault is unknown, or impossible in this cluster or time; or the
+        BadInput: A kind of fault is unknown, or impossible in this system or time; or the
             schedule file is wrong.
     """
+    catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
     if options.schedule is not None:
-        return load_schedule(options.schedule, node_names(options))
-    kinds, at_once = _kinds(options), options.at_once
+        return load_schedule(options.schedule, nodes, catalogue)
+    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in options.faults)
+    at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
-    nodes = node_names(options)
     until = names.Nanos(int(options.time_s * 1e9))
     try:
         planned = plan(
             derive(options.seed, "nemesis"),
-            kinds,
+            tuple(chain.from_iterable(named)),
             nodes,
             until,
             pace=pace,
             leader_first=leader_first,
             at_once=at_once,
+            catalogue=catalogue,
         )
         check_fits(planned, nodes)
     except UnknownFault as error:
-        raise BadInput(f"--faults: {not_one_of(error.kind, _suffered(options))}") from error
+        raise BadInput(f"--faults: {not_one_of(error.kind, catalogue.suffered())}") from error
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadInput(f"--faults: {error}") from error
     return planned
 
 
-def _kinds(options: RunOptions) -> tuple[str, ...]:
-    """Return the requested fault kinds, with "all" expanded.
-
-    Raises ``BadInput`` for a kind that a user's system does not support.
-    """
-    suffered = _suffered(options)
-    for kind in options.faults:
-        if kind in KINDS and kind not in suffered:
-            raise BadInput(
-                f"--faults: {not_one_of(kind, suffered)} (your own system supports no other faults)"
-            )
-    everything = KINDS if options.system == BUILT_IN else ANY_SYSTEM
-    named = ((kind,) if kind != ALL else everything for kind in options.faults)
-    return tuple(chain.from_iterable(named))
-
-
-def _suffered(options: RunOptions) -> tuple[str, ...]:
-    """Return the kinds of faults that the system under test supports."""
-    if options.system == BUILT_IN:
-        return KINDS
-    return (*ANY_SYSTEM, *ANY_CLOCK, *ANY_LINES, *ANY_FILES)
-
-
-def live_options(seed: int, given: GivenOptions) -> RunOptions:
+def live_options(seed: int, given: GivenOptions, system: System | None = None) -> RunOptions:
     """Return the options of a live run; those that are not ``given`` have their defaults.
+
+    ``system`` is the system that they name, if it is already loaded.
 
     Raises:
         BadInput: An option is wrong; the message names the option.
     """
     if given.get("nodes") == 1 and "faults" not in given:
         given = {**given, "faults": FAULTS_OF_ONE_NODE}
-    options = apply_schedule(RunOptions(seed=seed, **given))
+    options = RunOptions(seed=seed, **given)
+    catalogue = load_catalogue(options, system)
+    options = apply_schedule(options, catalogue)
     check_options(options)
     checkers_of(options)
-    plan_faults(options)
+    plan_faults(options, catalogue)
     return options
 
 
@@ -118,7 +108,7 @@ def node_names(options: RunOptions) -> tuple[names.NodeId, ...]:
     return tuple(names.NodeId(f"n{number}") for number in range(options.nodes))
 
 
-def apply_schedule(options: RunOptions) -> RunOptions:
+def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
     """Return ``options`` with the kinds of faults taken from the file ``options.schedule``, if any.
 
     The run is also lengthened if it would end before that schedule does.
@@ -128,7 +118,7 @@ def apply_schedule(options: RunOptions) -> RunOptions:
     """
     if options.schedule is None:
         return options
-    steps = load_schedule(options.schedule, node_names(options)).steps
+    steps = load_schedule(options.schedule, node_names(options), catalogue).steps
     kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
     time_s = max(options.time_s, steps[-1].at_ns / 1e9)
     return replace(options, faults=tuple(kinds), time_s=time_s)

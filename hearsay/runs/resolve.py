@@ -85,7 +85,7 @@ def _kinds(text: str) -> list[str]:
     Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
     off all faults.
     """
-    kinds = [kind for part in text.split(",") if (kind := part.strip())]
+    kinds = [kind.replace("_", "-") for part in text.split(",") if (kind := part.strip())]
     if not kinds:
         raise BadInput("--faults: the list is empty; name kinds of faults, or say 'none'")
     if kinds == ["none"]:

@@ -7,14 +7,15 @@ from pathlib import Path
 
 from hearsay.errors import BadInput
 from hearsay.nemesis import schedule, toml_schedule
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.names import NodeId
 
 
-def load_schedule(name: str, nodes: Sequence[NodeId]) -> Schedule:
-    """Read the schedule in the file ``name`` for a cluster of ``nodes``.
+def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> Schedule:
+    """Read the schedule in the file ``name`` for a system with these nodes and faults.
 
     Raises:
         BadInput: The file is missing, malformed or does not fit the cluster; the message names
@@ -26,8 +27,9 @@ def load_schedule(name: str, nodes: Sequence[NodeId]) -> Schedule:
         if file.suffix == ".json":
             stored = schedule.decode(text)
             check_fits(stored, nodes)
+            catalogue.check(stored)
             return stored
-        return toml_schedule.read(text.decode(), nodes)
+        return toml_schedule.read(text.decode(), nodes, catalogue)
     except OSError as error:
         raise BadInput(f"--schedule: {name}: {error.strerror}") from error
     except UnicodeDecodeError as error:

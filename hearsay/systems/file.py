@@ -11,6 +11,7 @@ import importlib.util
 import re
 import sys
 from collections.abc import Collection, Mapping
+from itertools import chain
 from pathlib import Path, PurePath
 from typing import Any, Final
 
@@ -19,25 +20,19 @@ from hearsay.judging.asked import with_promise
 from hearsay.limits import not_one_of
 from hearsay.loading import load
 from hearsay.mistakes import BUNDLED
-from hearsay.nemesis.fault import HealAll, kind_of
-from hearsay.nemesis.kinds import KINDS, suffered_by
+from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.control import Damageable, Killable, Partitionable, Pausable, Powered
+from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
 
-_METHODS: Final = ("command", "address", "start", "kill", "pause", "resume")
-
-
-_MEANS: Final[Mapping[type, tuple[str, ...]]] = {
-    Killable: ("kill", "start"),
-    Pausable: ("pause", "resume"),
-    Partitionable: (),
-}
-"""The ``System`` methods that each group of faults needs if Hearsay does not run the nodes."""
+_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
+"""Methods of which one undoes the other."""
+_METHODS: Final = ("command", "address", "start", *chain(*_PAIRS))
 
 
 def prepare(
@@ -64,8 +59,24 @@ def prepare(
         return None, options
     system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
-    _require_means(system, options, schedule)
+    try:
+        catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
+    except MalformedSchedule as error:
+        raise BadInput(f"--system: the schedule does not fit: {error}") from error
     return system, with_promise(options, system.promises)
+
+
+def load_catalogue(options: RunOptions, given: System | None = None) -> Catalogue:
+    """Return the faults of the system of ``options``; ``given`` is that system, if it is loaded.
+
+    Raises:
+        BadInput: The system cannot be loaded, or is incomplete.
+    """
+    if options.system == BUILT_IN:
+        return STOCK
+    system = with_settings(given or load_system(options.system), options.settings)
+    _require_complete(system)
+    return catalogue_of(system)
 
 
 def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
@@ -129,7 +140,7 @@ def _require_complete(system: System) -> None:
         raise BadInput(
             f"--system: {name} has command() and start(); only one of them can start nodes"
         )
-    for method, other in (("pause", "resume"), ("resume", "pause")):
+    for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
     for attribute in ("ports", "files", "log_alarms", "refusals"):
@@ -158,27 +169,3 @@ def _require_complete(system: System) -> None:
 def _is_outside(glob: str) -> bool:
     """Return whether ``glob`` is empty, absolute or has "..", so may escape its base directory."""
     return not glob or PurePath(glob).is_absolute() or ".." in PurePath(glob).parts
-
-
-def _require_means(system: System, options: RunOptions, schedule: Schedule) -> None:
-    """Raise ``BadInput`` if ``system`` lacks the methods or the ``files`` that a fault needs."""
-    planned = [step.fault for step in schedule.steps if not isinstance(step.fault, HealAll)]
-    if overrides(system, "command"):
-        damaging = [kind_of(fault) for fault in planned if {Damageable, Powered} & {*fault.needs}]
-        if damaging and not system.files:
-            raise BadInput(
-                f"--faults: {damaging[0]}: {type(system).__name__} does not name the files to"
-                ' damage; give it the attribute files, such as files = ("data/*.log",)'
-            )
-        return
-    able = {kind for kind, methods in _MEANS.items() if all(overrides(system, m) for m in methods)}
-    suffered = suffered_by(able)
-    refused = [kind for kind in options.faults if kind in KINDS and kind not in suffered]
-    refused += [kind_of(fault) for fault in planned if not able.issuperset(fault.needs)]
-    if refused:
-        lacking = [m for kind, methods in _MEANS.items() if kind not in able for m in methods]
-        without = f" and has no {'(), '.join(lacking)}()" if lacking else ""
-        raise BadInput(
-            f"--faults: {refused[0]}: {type(system).__name__} runs outside Hearsay{without},"
-            f" so the only possible faults are {', '.join(suffered)}"
-        )

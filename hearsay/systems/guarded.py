@@ -117,13 +117,13 @@ class GuardedSystem:
         except UserCodeFailed as error:
             self.blame(str(error).removeprefix("--system: "))
 
-    async def order(self, method: Callable[[Node], object], node: Node) -> None:
-        """Call the user's ``kill``, ``pause`` or ``resume``.
+    async def order(self, method: Callable[..., object], *nodes: Node) -> None:
+        """Call the user's ``kill``, ``pause``, ``resume``, ``cut`` or ``heal``.
 
         Raises:
             UserCodeFailed: The method raised or took too long, so the node's state is unknown.
         """
-        await self._must(method, node, seconds=ORDER_MAX_S)
+        await self._must(method, *nodes, seconds=ORDER_MAX_S)
 
     async def start(self, node: Node) -> None:
         """Start ``node`` again with the user's ``System.start``.
@@ -240,10 +240,10 @@ class GuardedSystem:
             late = TimeoutError(f"the method did not return within {seconds:g} s")
             raise Raised(late, defined_at(function)) from error
 
-    async def _must(self, method: Callable[..., Any], given: object, *, seconds: float) -> Any:
-        """Return ``method(given)``; if this user's method fails, raise ``UserCodeFailed``."""
+    async def _must(self, method: Callable[..., Any], *given: object, seconds: float) -> Any:
+        """Return ``method(*given)``; if this user's method fails, raise ``UserCodeFailed``."""
         try:
-            return await self._within(seconds, method, given)
+            return await self._within(seconds, method, *given)
         except Raised as error:
             raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
 

@@ -28,6 +28,10 @@ class Member:
     def running(self) -> bool:
         return not self._is_down if self.process is None else self.process.running
 
+    @property
+    def is_awake(self) -> bool:
+        return self.running and not self._is_paused
+
     async def start(self) -> None:
         """Start the node unless it runs; raise ``ProcessFailed`` if it does not start."""
         if self.process is not None:

@@ -37,7 +37,9 @@ from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
 from hearsay.systems.faults.damage import Damaged
 from hearsay.systems.faults.fake_time import who_is_deaf
+from hearsay.systems.faults.firewall import Firewall
 from hearsay.systems.faults.named_files import OUTPUT
+from hearsay.systems.faults.operator import Operator
 from hearsay.systems.faults.syncs import LIBRARY
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import LOOPBACK, Node
@@ -66,7 +68,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 
-class UserSystem(Proxied, Damaged):
+class UserSystem(Proxied, Damaged, Operator):
     """A user's system, with the means to inject faults into its nodes and links."""
 
     def __init__(
@@ -101,6 +103,7 @@ class UserSystem(Proxied, Damaged):
             )
         self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
         super().__init__(self.nodes, directory, system.files, rng, recorder)
+        Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
         self.guarded: Final = GuardedSystem(system)
@@ -114,6 +117,7 @@ class UserSystem(Proxied, Damaged):
         self._members: dict[NodeId, Member] = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
+        self._firewall = Firewall(self.guarded, lambda: self._direct)
         self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._leader: NodeId | None = None
@@ -163,6 +167,8 @@ class UserSystem(Proxied, Damaged):
         await all_of(client.close() for connections in left for client in connections.values())
         if self._is_set_up:
             await all_of(member.release() for member in self._members.values())
+            await self._firewall.heal()
+            await self._undo_methods()
             await self.guarded.teardown(self._direct)
         try:
             await all_of(member.terminate() for member in self._members.values())
@@ -182,13 +188,22 @@ class UserSystem(Proxied, Damaged):
         return super().cannot_suffer(condition)
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        if self._firewall.handles(links, condition):
+            await self._firewall.impose(links, condition)
+            return
         await super().impose(links, condition)
         self._bypasses.begin(links, condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        if self._firewall.handles(links, condition):
+            return await self._firewall.lift(links, condition)
         bypassed = await self._bypasses.end(links, condition)
         did = await super().lift(links, condition)
         return bypassed or did
+
+    async def heal(self) -> str:
+        await self._firewall.heal()
+        return await super().heal()
 
     def client(self, process: ProcessId, contact: int) -> RoutedClient:
         """Return a client that reaches the nodes through their proxies.
@@ -519,7 +534,7 @@ class UserSystem(Proxied, Damaged):
     def _died(self, death: Death) -> None:
         self._serving.discard(death.name)
         _require_launched(death.name, death.last_log_lines)
-        if self._has_refused(death):
+        if self._has_refused(death) or self._has_departed(death.name):
             return
         if self.on_death is None:
             self._early_death = self._early_death or death

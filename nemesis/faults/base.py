@@ -9,7 +9,8 @@ from typing import Any, ClassVar
 
 from msgspec import Struct
 
-from hearsay.nemesis.target import Resolved, Target, resolve
+from hearsay.nemesis.errors import NobodyToHit
+from hearsay.nemesis.target import Resolved, Role, Target, resolve
 from hearsay.system_under_test.control import Evidence, Link
 from hearsay.system_under_test.names import NodeId
 
@@ -18,18 +19,24 @@ from hearsay.system_under_test.names import NodeId
 class Scene:
     """The state of the cluster when a fault begins.
 
-    ``sources`` maps each node to its sync source, if that is known. ``rng`` is the random generator
-    for the fault's choices.
+    ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
+    nodes. ``rng`` is the random generator for the fault's choices.
     """
 
     nodes: tuple[NodeId, ...]
     leader: NodeId | None
     rng: random.Random
     sources: Mapping[NodeId, NodeId] = field(default_factory=dict)
+    roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
 
     def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
         """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
-        return resolve(target, among or self.nodes, self.leader, self.rng, self.sources)
+        nodes = among or self.nodes
+        if isinstance(target, Role):
+            nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
+            if not nodes:
+                raise NobodyToHit(f"no {target.name} is left to hit")
+        return resolve(target, nodes, self.leader, self.rng, self.sources)
 
 
 class NodeFault(Struct, frozen=True, tag_field="kind"):

@@ -12,6 +12,7 @@ from hearsay.system_under_test.control import (
     Evidence,
     Killable,
     Reconfigurable,
+    Transferable,
     together,
 )
 from hearsay.system_under_test.names import NodeId
@@ -67,17 +68,17 @@ class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
 class TransferLeadership(NodeFault, frozen=True, tag="transfer-leadership"):
     """A fault that hands leadership to the target.  There is nothing to undo."""
 
-    needs = (Reconfigurable,)
+    needs = (Transferable,)
     nodes_min = 2
     hits_stopped = True
 
     def describe(self) -> str:
         return f"hand leadership to {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Reconfigurable) -> Evidence:
+    async def do(self, node: NodeId, system: Transferable) -> Evidence:
         return await system.transfer(node)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Reconfigurable) -> Evidence:
+    async def undo(self, nodes: Sequence[NodeId], system: Transferable) -> Evidence:
         del nodes, system
         return Evidence()
 

@@ -82,7 +82,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
     [
         ('"isolate"', '"explode"', "7: kind: Invalid value 'explode'; choose one of isolate, "),
         ('kind = "kill"\n', "", "10: kind: is missing"),
-        ('"leader"', '"boss"', "8: target: Invalid value 'boss'"),
+        ('"leader"', '"boss"', "8: target: 'boss' is not one of leader, follower"),
         ('["n0", "n2"]', '["n0", "n0"]', "14: target: nodes: ('n0', 'n0') must name"),
         ('["n0", "n2"]', '["n99"]', "14: target: 'n99' is not one of n0, n1, n2"),
         ('source = "leader"', 'source = ["n5"]', "35: source: 'n5' is not one of"),

@@ -4,26 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
 from hearsay.checker.base import Checker
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
-from hearsay.nemesis.kinds import (
-    ANY_CLOCK,
-    ANY_FILES,
-    ANY_LINES,
-    ANY_SYSTEM,
-    FAULT_KINDS,
-    variants_of,
-)
-from hearsay.system_under_test.names import NodeId
+from hearsay.runs.options import RunOptions
+from hearsay.systems.file import load_catalogue
 from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, options, workload
 from hearsay.workloads.options import Option
-
-FIVE: Final = tuple(NodeId(f"n{number}") for number in range(5))
-"""Node names of a five-node cluster, which is large enough for every variant of every fault."""
 
 
 def show_workloads(name: str | None, *, as_json: bool) -> ExitCode:
@@ -55,41 +45,41 @@ def _show_workload(name: str, *, as_json: bool) -> ExitCode:
     return ExitCode.VALID
 
 
-def show_faults(name: str | None, *, as_json: bool) -> ExitCode:
-    """Print a line for each kind of fault, or everything about the kind ``name``.
+def show_faults(name: str | None, system: str, *, as_json: bool) -> ExitCode:
+    """Print a line for each kind of fault that ``system`` suffers, or all about the kind ``name``.
 
     Raises:
-        BadInput: No kind has that name.
+        BadInput: The system cannot be loaded, or suffers no kind of that name.
     """
-    if name is not None:
-        return _show_fault(name, as_json=as_json)
+    catalogue = load_catalogue(RunOptions(seed=0, system=system))
+    suffered, routine = catalogue.suffered(), catalogue.routine()
+    if name is not None and name not in suffered:
+        if name not in catalogue.kinds:
+            raise BadInput(not_one_of(name, suffered))
+        raise BadInput(catalogue.why_not(name))
+    kinds = [
+        {
+            "kind": kind,
+            "summary": catalogue.kinds[kind].summary,
+            "in_all": kind in routine,
+            "faults": [variant.describe() for variant in variants],
+        }
+        for kind, variants in suffered.items()
+        if name in {None, kind}
+    ]
     if as_json:
-        print(json.dumps([_fault_json(kind) for kind in FAULT_KINDS], indent=2))
-        return ExitCode.VALID
-    print_columns([(kind, _systems(kind), known.summary) for kind, known in FAULT_KINDS.items()])
+        print(json.dumps(kinds if name is None else kinds[0], indent=2))
+    elif name is None:
+        unasked = {True: "", False: " (not in --faults all)"}
+        print_columns(
+            [(kind, catalogue.kinds[kind].summary + unasked[kind in routine]) for kind in suffered]
+        )
+    else:
+        print(f"{name}: {catalogue.kinds[name].summary}.")
+        print(f"\nA run with --faults {name} picks from these variants:\n")
+        for variant in suffered[name]:
+            print(f"  {variant.describe()}")
     return ExitCode.VALID
-
-
-def _show_fault(kind: str, *, as_json: bool) -> ExitCode:
-    if kind not in FAULT_KINDS:
-        raise BadInput(not_one_of(kind, FAULT_KINDS))
-    if as_json:
-        print(json.dumps(_fault_json(kind), indent=2))
-        return ExitCode.VALID
-    print(f"{kind}: {FAULT_KINDS[kind].summary}.")
-    print(
-        f"\nIt works on {_systems(kind)}. A run with --faults {kind} picks from these variants:\n"
-    )
-    for variant in variants_of(kind, FIVE):
-        print(f"  {variant.describe()}")
-    return ExitCode.VALID
-
-
-def _systems(kind: str) -> str:
-    """Return which systems support faults of ``kind``."""
-    if kind in (*ANY_CLOCK, *ANY_LINES, *ANY_FILES):
-        return "some systems"
-    return "any system" if kind in ANY_SYSTEM else "Hearsay's cluster"
 
 
 def _summary(name: str) -> str:
@@ -116,15 +106,6 @@ def _option_json(option: Option) -> dict[str, Any]:
         "default": option.default,
         "range": option.range,
         "meaning": option.meaning,
-    }
-
-
-def _fault_json(kind: str) -> dict[str, Any]:
-    return {
-        "kind": kind,
-        "summary": FAULT_KINDS[kind].summary,
-        "any_system": kind in ANY_SYSTEM,
-        "faults": [variant.describe() for variant in variants_of(kind, FIVE)],
     }
 
 

@@ -47,6 +47,7 @@ from hearsay.cli.options import (
     WithinOption,
     WorkloadOption,
 )
+from hearsay.system_table import BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -260,15 +261,18 @@ def faults(
     name: Annotated[
         str | None, typer.Argument(help="Kind to describe.", autocompletion=complete_faults)
     ] = None,
+    system: Annotated[
+        str,
+        typer.Option(
+            help="System whose faults to list, as for run.", autocompletion=complete_system
+        ),
+    ] = BUILT_IN,
     json: JsonOption = False,
 ) -> None:
-    """List the kinds of faults, or describe one of them.
-
-    The list says which systems support each kind.
-    """
+    """List the kinds of faults that a system suffers, its own included, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
-    raise typer.Exit(show_faults(name, as_json=json))
+    raise typer.Exit(show_faults(name, system, as_json=json))
 
 
 @app.command()

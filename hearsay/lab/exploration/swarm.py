@@ -27,6 +27,7 @@ from hearsay.lab.exploration.guided_swarm import (
     narrow,
 )
 from hearsay.lab.simulated.run import Plan
+from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
 from hearsay.nemesis.plan import Pace
@@ -127,12 +128,12 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
         drawn_options | draft.options.workload_options | fixed.get("workload_options", {})
     )
     options = structs.replace(options, workload_options=options_chosen)
-    options = apply_schedule(options)
+    options = apply_schedule(options, STOCK)
     if "faults" not in fixed:
         options = _safe_for_leases(options)
     plan = Plan(
         options=options,
-        schedule=plan_faults(options, pace=draft.pace, leader_first=False),
+        schedule=plan_faults(options, STOCK, pace=draft.pace, leader_first=False),
         world=_roomy(options, _world(options, draft)),
     )
     is_free = not needs and fixed.keys().isdisjoint({"time_s", "schedule"})

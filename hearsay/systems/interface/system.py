@@ -305,6 +305,44 @@ class System(abc.ABC):
         """Let ``node`` run again after ``pause``."""
         raise NotImplementedError
 
+    def cut(self, a: Node, b: Node) -> object:
+        """Drop all that node ``a`` sends to node ``b``, until ``heal`` is called.
+
+        Override ``cut`` and ``heal`` to give partitions to nodes that do not reach each other
+        through Hearsay's proxies, such as containers: one rule of ``iptables`` is enough. It is
+        called once for each direction of each link. If it raises, the run ends with exit code 2.
+        """
+        raise NotImplementedError
+
+    def heal(self) -> object:
+        """Undo every ``cut``.  If another partition is still active, Hearsay then cuts it anew."""
+        raise NotImplementedError
+
+    def remove_node(self, node: Node, nodes: Sequence[Node]) -> object:
+        """Take ``node`` out of the cluster, whose members are among ``nodes``.
+
+        Override ``remove_node`` and ``add_node`` to get ``--faults membership``.  Errors mean what
+        they mean in a method with ``@fault``.  The node's process may exit while it is out.
+        """
+        raise NotImplementedError
+
+    def add_node(self, node: Node, nodes: Sequence[Node]) -> object:
+        """Take ``node`` back into the cluster; do nothing if it is a member.
+
+        It is also called if ``remove_node`` raised, since the node may be out all the same. After
+        an error of your driver it is tried again, for 15 s. If the node's process has exited
+        meanwhile, Hearsay starts it afterwards.
+        """
+        raise NotImplementedError
+
+    def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> object:
+        """Make ``node`` the leader of ``nodes``.
+
+        Override this to get ``--faults transfer-storm``, and transfers in ``--faults membership``.
+        Errors mean what they mean in a method with ``@fault``.
+        """
+        raise NotImplementedError
+
 
 def overrides(system: System, method: str) -> bool:
     """Return whether the class of ``system`` overrides this method of ``System``."""

@@ -13,7 +13,7 @@ from hearsay.driver.planning import live_options, plan_faults
 from hearsay.errors import BadInput
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options
-from hearsay.systems.file import load_system, prepare, with_defaults
+from hearsay.systems.file import load_catalogue, load_system, prepare, with_defaults
 
 
 class Base(System):
@@ -33,7 +33,9 @@ def system(**members: Any) -> System:
 
 def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
     run_options = RunOptions(seed=1, system="store.py", faults=faults, **options)
-    return prepare(run_options, plan_faults(run_options), made)[1]
+    return prepare(run_options, plan_faults(run_options, load_catalogue(run_options, made)), made)[
+        1
+    ]
 
 
 @pytest.mark.parametrize(
@@ -43,6 +45,8 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "address": method}, "Store needs exactly one of these methods"),
         ({"command": method, "start": method}, "only one of them can start nodes"),
         ({"address": method, "pause": method}, "has pause(), and needs resume(), too"),
+        ({"address": method, "cut": method}, "has cut(), and needs heal(), too"),
+        ({"command": method, "add_node": method}, "has add_node(), and needs remove_node(), too"),
         ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
         ({"command": method, "files": "*.log"}, "Store.files is '*.log', not a tuple"),
         ({"command": method, "log_alarms": "panic:"}, "Store.log_alarms is 'panic:', not a"),
@@ -64,13 +68,11 @@ def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
     prepared(bare, "slow", "reset", "partition")
     with pytest.raises(BadInput) as refused:
         prepared(bare, "partition", "kill")
-    assert "--faults: kill: Store runs outside Hearsay and has no kill(), start(), pause()" in str(
-        refused.value
-    )
+    assert "--faults: kill: Store needs kill() and start() for that" in str(refused.value)
     able = system(address=method, kill=method, start=method)
-    prepared(able, "kill", "crash-loop")
-    for kind in ("pause", "skew", "terminate", "all"):
-        with pytest.raises(BadInput, match="Store runs outside Hearsay and has no pause"):
+    prepared(able, "kill", "crash-loop", "outage", "restart", "all")
+    for kind in ("skew", "terminate"):
+        with pytest.raises(BadInput, match="Store runs outside Hearsay"):
             prepared(able, kind)
 
 

@@ -1,0 +1,137 @@
+"""Derive the faults that a system suffers from what its class can do."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.fault_effects import EFFECTS
+from hearsay.mistakes import defined_at
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.fault import Custom, Fault, FlappingPrimary, HealAll, LoseDisk, ReplaceNode
+from hearsay.nemesis.faults.network import CUT, Imposed, Partition
+from hearsay.nemesis.kinds import FAULT_KINDS, FaultKind, FaultSeries, Variant
+from hearsay.nemesis.target import parse_target
+from hearsay.runs.options import ALL
+from hearsay.system_under_test.conditions import Lossy, RpcFault
+from hearsay.system_under_test.control import (
+    Crashable,
+    Damageable,
+    DiskFaulty,
+    Fillable,
+    Killable,
+    Pausable,
+    Powered,
+    Reconfigurable,
+    Skewable,
+    Terminable,
+    Transferable,
+)
+from hearsay.system_under_test.names import SECOND
+from hearsay.systems.interface.fault import FaultMethod, fault_methods
+from hearsay.systems.interface.system import System, overrides
+
+_ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable})
+"""Hearsay's means for these damage files blindly, or need a library that some programs ignore."""
+
+_FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
+    "clock": (Skewable,),
+    "disk": (Fillable, DiskFaulty),
+    "power": (Powered,),
+    "crash": (Crashable,),
+}
+
+_TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
+"""Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
+
+_REPEAT_NS: Final = 2 * SECOND
+"""The time between two faults that happen at once, while it is their kind's turn."""
+
+
+def catalogue_of(system: System) -> Catalogue:
+    """Return the kinds of faults of ``system``: the stock kinds that it can suffer, and its own.
+
+    Raises:
+        BadInput: One of its own faults has a name that is taken, or an unknown target.
+    """
+    lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
+
+    def obstacle(fault: Fault) -> str | None:
+        why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
+        return why and f"{type(system).__name__} {why}"
+
+    def is_routine(fault: Fault) -> bool:
+        if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
+            # Nodes that run elsewhere seldom talk to each other through the proxies.
+            return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
+        return on_request.isdisjoint(_needs(fault))
+
+    methods = fault_methods(system)
+    own = {name: _kind(name, each) for name, each in methods.items()}
+    catalogue = Catalogue(
+        kinds={**FAULT_KINDS, **own},
+        roles=tuple(getattr(system, "roles", ())),
+        obstacle=obstacle,
+        is_routine=is_routine,
+    )
+    for name, each in methods.items():
+        where = f"--system: @fault {name} ({defined_at(each.method)})"
+        if name in _TAKEN or hasattr(System, name.replace("-", "_")):
+            raise BadInput(f"{where}: a stock fault or a member of System has this name; rename it")
+        if (refusal := catalogue.refusal(Custom(parse_target(each.target), name))) is not None:
+            raise BadInput(f"{where}: {': '.join(refusal)}")
+    return catalogue
+
+
+def _lacking(system: System) -> Mapping[type, str]:
+    """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
+    lacking: dict[type, str] = {}
+    methods: dict[type, tuple[str, ...]] = {
+        Reconfigurable: ("add_node", "remove_node"),
+        Transferable: ("transfer_leadership",),
+        LoseDisk: ("damage",),
+        ReplaceNode: ("damage",),
+    }
+    for capability, group in ((Crashable, "crash"), (DiskFaulty, "disk")):
+        lacking[capability] = f'has no "{group}" among its failpoints'
+    if not overrides(system, "command"):
+        lacking |= dict.fromkeys((Terminable, *_ON_REQUEST), "runs outside Hearsay")
+        methods |= {Killable: ("kill", "start"), Pausable: ("pause", "resume")}
+    elif not system.files:
+        lacking |= dict.fromkeys(
+            (Damageable, Powered),
+            "does not name the files to damage; give it the attribute files, such as"
+            ' files = ("data/*.log",)',
+        )
+    for capability, names in methods.items():
+        if not all(overrides(system, name) for name in names):
+            lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
+    if system.messages in (None, "lines"):
+        lacking[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
+    if system.messages is None:
+        lacking[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
+    native = _native(system)
+    return {need: why for need, why in lacking.items() if need not in native}
+
+
+def _native(system: System) -> frozenset[type]:
+    """Return the capabilities for which ``system`` has means of its own."""
+    groups = (needs for group, needs in _FAILPOINTS.items() if group in system.failpoints)
+    return frozenset[type]().union(*groups, [Damageable] if overrides(system, "damage") else [])
+
+
+def _needs(fault: Fault) -> tuple[type, ...]:
+    """Return the capabilities that ``fault`` needs, its class, and that of its condition."""
+    if isinstance(fault, HealAll):
+        return ()
+    condition = [type(fault.condition)] if isinstance(fault, Imposed) else []
+    return (*fault.needs, type(fault), *condition)
+
+
+def _kind(name: str, method: FaultMethod) -> FaultKind:
+    fault = Custom(parse_target(method.target), name)
+    variant: Variant = fault
+    if not method.holds:
+        variant = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
+    return FaultKind(method.summary or "a fault of the system's own", lambda _: (variant,))

@@ -1,0 +1,105 @@
+"""The kinds of faults that one system suffers: the stock kinds that it can, and its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
+from hearsay.nemesis.fault import Custom, Fault, HealAll, kind_of
+from hearsay.nemesis.fitting import misfit
+from hearsay.nemesis.kinds import (
+    FAULT_KINDS,
+    SAMPLE_NODES,
+    FaultKind,
+    Variant,
+    faults_of,
+    variants_of,
+)
+from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.target import WORDS, Role
+from hearsay.system_under_test.names import NodeId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Catalogue:
+    """The faults of one system.  The defaults describe a system that suffers all stock faults.
+
+    Attributes:
+        kinds: The stock kinds and the system's own, by name.
+        roles: The roles of its nodes.
+        obstacle: Returns why the system cannot suffer a fault, or ``None`` if it can.
+        is_routine: Returns whether a possible fault is planned unasked. If not, it is planned only
+            for a kind that is named, and that has no routine variant.
+    """
+
+    kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
+    roles: Collection[str] = ()
+    obstacle: Callable[[Fault], str | None] = lambda _: None
+    is_routine: Callable[[Fault], bool] = lambda _: True
+
+    def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
+        """Return the variants of ``kind`` that the system suffers; there is at least one.
+
+        Raises:
+            ImpossiblePlan: There is no such kind, it needs more nodes, or the system suffers none
+                of its variants.
+        """
+        known = variants_of(kind, nodes, self.kinds)
+        possible = [each for each in known if not any(map(self.obstacle, faults_of([each])))]
+        if not possible:
+            raise ImpossiblePlan(self.why_not(kind))
+        return [
+            each for each in possible if all(map(self.is_routine, faults_of([each])))
+        ] or possible
+
+    def why_not(self, kind: str) -> str:
+        """Return why the system suffers no variant of ``kind``."""
+        faults = faults_of(variants_of(kind, SAMPLE_NODES, self.kinds))
+        return f"{kind}: {next(filter(None, map(self.obstacle, faults)))}"
+
+    def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Variant]]:
+        """Return the variants of every kind that is possible in a cluster of ``nodes``."""
+        found = {}
+        for kind in self.kinds:
+            with suppress(ImpossiblePlan):
+                variants = self.variants(kind, nodes)
+                if not any(misfit(fault, nodes) for fault in faults_of(variants)):
+                    found[kind] = variants
+        return found
+
+    def routine(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
+        """Return the kinds that ``--faults all`` stands for in a cluster of ``nodes``."""
+        suffered = self.suffered(nodes).items()
+        return tuple(kind for kind, some in suffered if all(map(self.is_routine, faults_of(some))))
+
+    def own(self, name: object) -> Custom | None:
+        """Return the system's own fault of this name, with its usual target; else ``None``."""
+        if not isinstance(name, str) or name not in self.kinds:
+            return None
+        fault = faults_of(self.kinds[name].variants(SAMPLE_NODES))[0]
+        return fault if isinstance(fault, Custom) else None
+
+    def check(self, schedule: Schedule) -> None:
+        """Raise ``MalformedSchedule`` at the first step that the system cannot suffer."""
+        for number, step in enumerate(schedule.steps):
+            if (found := self.refusal(step.fault)) is not None:
+                raise MalformedSchedule(f"step {number}: {': '.join(found)}")
+
+    def refusal(self, fault: Fault) -> tuple[str, str] | None:
+        """Return (field name, problem) if the system cannot suffer ``fault``, else ``None``."""
+        if isinstance(fault, HealAll):
+            return None
+        if isinstance(fault, Custom) and self.own(fault.name) is None:
+            return "name", f"the system has no fault {fault.name!r} of its own"
+        for name in fault.__struct_fields__:
+            if isinstance(aim := getattr(fault, name), Role) and aim.name not in self.roles:
+                return name, f"{aim.name!r} is not one of {', '.join((*WORDS, *self.roles))}"
+        why = self.obstacle(fault)
+        return None if why is None else ("kind", f"{kind_of(fault)}: {why}")
+
+
+STOCK: Final = Catalogue()
+"""All stock faults, which is what the simulator injects."""
