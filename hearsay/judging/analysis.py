@@ -22,10 +22,10 @@ from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.judge import checks_of_journal, judge, run_guarded
 from hearsay.judging.shortfalls import shortfalls
+from hearsay.lab.cluster.trace_files import read_traces
 from hearsay.lab.simulated.promises import NONE, Promises, promises_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.traces import read_traces
 from hearsay.system_table import BUILT_IN
 
 

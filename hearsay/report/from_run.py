@@ -14,11 +14,11 @@ from hearsay.histories.cluster.event import Note
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis
 from hearsay.lab.cluster.client_log import Attempt, by_operation, read_attempts
+from hearsay.lab.diagnosis.derived_messages import NO_MESSAGES, Messages, derived_messages, nearest
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
 from hearsay.lab.diagnosis.simulated_messages import capture
 from hearsay.lab.simulated.run import read_plan
 from hearsay.report.data import CheckResult, ReportData, span_of
-from hearsay.report.messages import NO_MESSAGES, Messages, derived_messages, nearest
 from hearsay.report.page import render
 from hearsay.report.wording import visible
 from hearsay.runs.options import format_options

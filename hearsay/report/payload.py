@@ -20,12 +20,12 @@ from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_number
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
+from hearsay.lab.diagnosis.derived_messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
 from hearsay.nemesis.partition import cuts_in, describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
-from hearsay.report.messages import CLIENTS, KINDS, Messages
 from hearsay.report.packing import pack
 from hearsay.report.wording import (
     describe_answer,

@@ -27,8 +27,8 @@ from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
+from hearsay.lab.cluster.trace_files import read_traces
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.traces import read_traces
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log")
 

@@ -16,9 +16,9 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
+from hearsay.lab.cluster.trace_files import read_traces
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
-from hearsay.runs.traces import read_traces
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -294,7 +294,7 @@ def replay(
         arguments = tuple(sys.argv[1:])
         raise typer.Exit(try_futures(run, store, arguments, until_s=until, then=then, jobs=jobs))
 
-    from hearsay.cli.running.replay import replay_run
+    from hearsay.lab.cli.replay import replay_run
 
     raise typer.Exit(replay_run(run, store, tuple(sys.argv[1:]), simulated=simulated))
 

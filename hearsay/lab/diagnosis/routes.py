@@ -9,7 +9,7 @@ from hearsay.histories.cluster.trace import Answered, NodeEvent
 from hearsay.histories.history import History
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.cluster.requests import request_of
-from hearsay.report.messages import Write
+from hearsay.lab.diagnosis.derived_messages import Write
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute

@@ -11,8 +11,8 @@ from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.lab.diagnosis.derived_messages import Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
-from hearsay.report.messages import Arrow, Messages
 from tests.ops import op_of
 
 ATTACK: Final = "document.title='pwned'+' by script'"

@@ -105,7 +105,6 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.admission import (
     hang_up_on_silent,
 )
 from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
-from hearsay.system_under_test.gossip_raft.runtime.gateway.own_pages import OwnPagesOnly
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_problems_to_stderr
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, SessionRunner
@@ -117,6 +116,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
     security_of,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.own_pages import OwnPagesOnly
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import (
     PARENT_HELP,

@@ -16,8 +16,14 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import History
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.report import messages
-from hearsay.report.messages import CLIENTS, Arrow, derive_messages, derived_messages, nearest
+from hearsay.lab.diagnosis import derived_messages as messages
+from hearsay.lab.diagnosis.derived_messages import (
+    CLIENTS,
+    Arrow,
+    derive_messages,
+    derived_messages,
+    nearest,
+)
 from tests.ops import op_of
 
 
