@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pkgutil import resolve_name
 from typing import Final
 
 BUILT_IN: Final = "gossip-raft"
@@ -20,9 +21,17 @@ class Entry:
 
     Attributes:
         module: The module whose variable ``system`` is the ``System``.
+        inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
+        simulator: Its ``campaign.simulator.Simulator``.
+        bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
+        commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
     """
 
     module: str
+    inspector: str = ""
+    simulator: str = ""
+    bugs: str = ""
+    commands: str = ""
 
 
 SYSTEMS: Final[Mapping[str, Entry]] = {
@@ -33,6 +42,26 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
     "postgres": Entry(module="hearsay.systems.bundled.postgres"),
     "postgres_failover": Entry(module="hearsay.systems.bundled.postgres_failover"),
     "redis": Entry(module="hearsay.systems.bundled.redis"),
-    BUILT_IN: Entry(module="hearsay.lab.cluster.system"),
+    BUILT_IN: Entry(
+        module="hearsay.lab.cluster.system",
+        inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
+        simulator="hearsay.lab.simulator:RaftSimulator",
+        bugs="hearsay.lab.cluster.bugs:BUGS",
+        commands="hearsay.lab.cli.commands:app",
+    ),
 }
 """The systems by their names for ``--system``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bug:
+    """A bug that can be planted in a system: what it does, and what it needs to show."""
+
+    summary: str
+    needs: str
+
+
+def bugs_of(system: str) -> Mapping[str, Bug]:
+    """Return the bugs that can be planted in ``system``, by name; most systems have none."""
+    entry = SYSTEMS.get(system)
+    return resolve_name(entry.bugs) if entry and entry.bugs else {}

@@ -47,6 +47,11 @@ def how_often(times: int) -> str:
     return {0: "never", 1: "once"}.get(times, f"{times:,} times")
 
 
+def seconds(at: int) -> str:
+    """Format a time in nanoseconds: "1.250 s"."""
+    return f"{at / 1e9:.3f} s"
+
+
 def describe_duration(nanos: int) -> str:
     """Return a duration with three significant digits: "812 µs", "4.20 ms", "31.0 s"."""
     for nanos_each, unit in _UNITS:

@@ -13,6 +13,8 @@ from typing import Final
 
 import typer
 
+from hearsay.system_table import BUILT_IN, SYSTEMS, bugs_of
+
 Completions = list[str] | list[tuple[str, str]]
 
 
@@ -53,16 +55,13 @@ def complete_faults(incomplete: str) -> Completions:
 
 
 def complete_bug(incomplete: str) -> Completions:
-    from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-
-    return _beginning_with(incomplete, ((name, bug.summary) for name, bug in CATALOGUE.items()))
+    bugs = bugs_of(BUILT_IN)
+    return _beginning_with(incomplete, ((name, bug.summary) for name, bug in bugs.items()))
 
 
 def complete_system(incomplete: str) -> Completions:
-    """Return the databases that Hearsay knows, and the Python files in the current directory."""
-    from hearsay.systems.file import bundled_systems
-
-    names = [*bundled_systems(), *sorted(path.name for path in Path().glob("*.py"))]
+    """Return the systems that come with Hearsay, and the Python files in the current directory."""
+    names = [*SYSTEMS, *sorted(path.name for path in Path().glob("*.py"))]
     return [name for name in names if name.startswith(incomplete)]
 
 

@@ -8,11 +8,11 @@ from rich.console import Console
 
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Invalid
+from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import screen_width
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import Analysis
-from hearsay.lab.cli.planted_bug import style_verdict
 from hearsay.report.from_run import store_verdict
 from hearsay.report.text import (
     FAULTS_MAX,

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import sys
 import threading
+from pkgutil import resolve_name
 from typing import Annotated, Final, NoReturn
 
 import typer
@@ -18,7 +19,7 @@ from hearsay.cli.numbers import CheckedCommand
 from hearsay.cli.running import commands as running
 from hearsay.garbage_collection import collect_seldom
 from hearsay.kernel_cache import use_kernel_cache
-from hearsay.lab.cli.cluster import commands as clusters
+from hearsay.system_table import SYSTEMS
 
 USAGE: Final = 2
 INTERRUPTED: Final = 130
@@ -36,10 +37,22 @@ app = typer.Typer(
     rich_markup_mode=None,
     pretty_exceptions_enable=False,
 )
-for part, name in ((running.app, None), (looking.app, None), (clusters.app, "cluster")):
+
+
+def _check_numbers(part: typer.Typer) -> None:
     for command in part.registered_commands:
         command.cls = CheckedCommand
-    app.add_typer(part, name=name)
+    for group in part.registered_groups:
+        if group.typer_instance is not None:
+            _check_numbers(group.typer_instance)
+
+
+app.add_typer(running.app)
+app.add_typer(looking.app)
+for entry in SYSTEMS.values():
+    if entry.commands:
+        app.add_typer(resolve_name(entry.commands))
+_check_numbers(app)
 
 
 def _say_version(wanted: bool) -> None:

@@ -161,13 +161,6 @@ UnderOption = Annotated[
     ),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
-ExploreOption = Annotated[
-    str,
-    typer.Option(
-        help="Strategy that chooses the runs: random; pct (random priorities of messages).",
-        autocompletion=one_of("lab.exploration.explorers:EXPLORERS"),
-    ),
-]
 OptionsOption = Annotated[
     list[str] | None,
     typer.Option(metavar=OPTIONS["option"].metavar, help=OPTIONS["option"].help),

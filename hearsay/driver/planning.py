@@ -15,7 +15,7 @@ from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.limits import not_one_of
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, UnknownFault
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError, UnknownFault
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.plan import Pace, plan
@@ -24,6 +24,7 @@ from hearsay.runs.options import ALL, GivenOptions, RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
 from hearsay.runs.schedule_file import load_schedule
+from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
@@ -122,6 +123,20 @@ def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
     kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
     time_s = max(options.time_s, steps[-1].at_ns / 1e9)
     return replace(options, faults=tuple(kinds), time_s=time_s)
+
+
+def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
+    """Read the fault schedule of ``run``, and check that it fits the cluster of ``options``.
+
+    Raises:
+        BadInput: ``schedule.json`` is broken, or does not fit the cluster.
+    """
+    schedule = run.read_schedule()
+    try:
+        check_fits(schedule, node_names(options))
+    except NemesisError as error:
+        raise BadInput(f"{run.schedule}: {error}") from error
+    return schedule
 
 
 def driver_of(

@@ -16,7 +16,7 @@ from operator import attrgetter
 
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Stopped
 from hearsay.histories.cluster.trace_words import describe_event
-from hearsay.lab.diagnosis.derived_messages import Arrow
+from hearsay.judging.messages import Arrow
 from hearsay.report.wording import visible
 
 

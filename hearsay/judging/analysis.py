@@ -6,10 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from hearsay.checker.availability import check_availability
-from hearsay.checker.backlog import check_backlog
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.stats import Stats, stats
 from hearsay.checker.verdict import Verdict, combine
@@ -20,13 +17,11 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.judge import checks_of_journal, judge, run_guarded
+from hearsay.judging.inspector import Inspector, ask, inspect_run
+from hearsay.judging.judge import checks_of_journal, judge
 from hearsay.judging.shortfalls import shortfalls
-from hearsay.lab.cluster.trace_files import read_traces
-from hearsay.lab.simulated.promises import NONE, Promises, promises_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.system_table import BUILT_IN
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +36,7 @@ class Analysis:
         traces: The events that each node recorded, by its name.
         warnings: Parts of files that were left out, such as a torn last line; and the ways in which
             the run tested less than was asked, such as a missed rate.
+        inspector: Knows what the system's own files say about the run.
     """
 
     record: RunRecord
@@ -51,6 +47,7 @@ class Analysis:
     life: ClusterLife
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
+    inspector: Inspector
 
     @property
     def verdict(self) -> Verdict:
@@ -71,27 +68,26 @@ def analyze(run: RunDirectory, budget: Budget) -> Analysis:
         raise BadInput(f"{run.record}: {error}") from error
     journal = read_journal(run.journal)
     history = history_of(journal)
-    traces, warnings = read_traces(run, record)
+    inspector = inspect_run(run, record, journal.events, history)
+    traces = ask(inspector.traces, kind=Mapping, each=Sequence)
+    warnings = list(map(str, ask(inspector.warnings, kind=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
     warnings += shortfalls(record, journal.events, history)
-    checks = checks_of(
-        checkers,
-        journal.events,
-        history,
-        None if record.options.system != BUILT_IN else traces,
-        budget,
-        promises=promises_of(record.world),
-    )
+    checks = checks_of(checkers, journal.events, history, traces, budget)
+    verdicts = {name: check() for name, check in checks.items()}
+    for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
+        verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(
         record=record,
         events=journal.events,
         history=history,
-        verdicts={name: check() for name, check in checks.items()},
+        verdicts=verdicts,
         stats=stats(history),
         life=cluster_life(traces),
         traces=traces,
         warnings=tuple(warnings),
+        inspector=inspector,
     )
 
 
@@ -99,10 +95,8 @@ def checks_of(
     checkers: Iterable[Checker],
     events: Sequence[Event],
     history: History,
-    traces: Mapping[str, Sequence[NodeEvent]] | None,
+    traces: Mapping[str, Sequence[NodeEvent]],
     budget: Budget,
-    *,
-    promises: Promises = NONE,
 ) -> dict[str, Callable[[], Verdict]]:
     """Return a map from check name to a function that runs the check and returns its verdict.
 
@@ -110,23 +104,9 @@ def checks_of(
         checkers: The checkers of the run's workload.
         events: The contents of the run's journal.
         history: The operations and faults in that journal.
-        traces: The events that each node recorded; ``None`` for a user's system, which records
-            none.
-        promises: Bounds on the time and memory that nodes need.  Without them, the checks
-            "availability" and "backlog" are left out.
+        traces: The events that each node recorded, if any.
     """
     checks: dict[str, Callable[[], Verdict]] = {
         checker.name: partial(judge, checker, history, budget) for checker in checkers
     }
-    checks |= checks_of_journal(events, history, traces or {})
-    if traces is None:
-        return checks
-    checks["raft"] = partial(run_guarded, lambda: check_traces(traces, budget=budget))
-    patience, backlog_max = promises.patience, promises.backlog_max
-    if patience is not None:
-        checks["availability"] = partial(
-            run_guarded, lambda: check_availability(events, traces, patience)
-        )
-    if backlog_max is not None:
-        checks["backlog"] = partial(run_guarded, lambda: check_backlog(traces, backlog_max))
-    return checks
+    return checks | checks_of_journal(events, history, traces)

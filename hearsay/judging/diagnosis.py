@@ -1,68 +1,171 @@
-"""Diagnose the cause of a violation: what a node missed, and which fault was active.
+"""Diagnose the cause of a violation from the history alone: which fault was active, and where.
 
-A diagnosis is always about the answer or event in the anomaly's headline. For the built-in
-cluster, it says only what the nodes' traces prove. Other systems write no traces, so their
-diagnosis just names the fault that came between two contradictory answers. This module does no I/O.
+A diagnosis is always about the answer or event in the anomaly's headline.  A system that records
+more than its history can say more, through its ``Inspector``.  This module does no I/O.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
-from itertools import combinations, pairwise
-from typing import Final
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import combinations
+from typing import Final, NamedTuple
 
-from hearsay.checker.linearizability.explanation.elements import REPEATED
 from hearsay.checker.linearizability.explanation.phrases import Acts
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Add, Append, Failed, Ok, Read, Txn, Write
-from hearsay.histories.cluster.trace import (
-    Answered,
-    Appended,
-    Applied,
-    Booted,
-    NodeEvent,
-    RoleChanged,
-    SnapshotInstalled,
-)
+from hearsay.histories.call import Add, Append, Ok, Read, Txn, Write
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
-from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import format_count, how_often
-from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.surroundings import Surroundings
-from hearsay.lab.diagnosis.traced import NOTHING, Found
+from hearsay.histories.op import Op
+from hearsay.histories.quantities import format_count
+from hearsay.judging.faults_around import died_restarting, faults_of, shifted_by
 from hearsay.nemesis.partition import cuts_in
 
 
-@dataclass(frozen=True, slots=True)
-class _Entry:
-    """The log entry of an acknowledged write, and the ``node`` that acknowledged it."""
+class Diagnosis(NamedTuple):
+    """The cause of an anomaly, as ``Inspector.diagnose`` returns it; every field may be left out.
 
-    op: Op
-    node: str
-    index: int
-    term: int
+    For example: ``Diagnosis("n1 served reads before it had replayed its log", ("n1",))``.
 
-
-@dataclass(frozen=True, slots=True)
-class _State:
-    """A node's state when a request was sent to it: its last applied index, and its role in words.
-
-    ``role`` is "" if the node restarted or changed its role before it answered.
+    Attributes:
+        said: A sentence that says what went wrong, without a full stop.
+        nodes: The nodes to blame.
+        at: The time of their mistake in nanoseconds, if it came before the anomaly showed.
+        rule: The protocol rule that they broke; "" to use the general rule for this kind of
+            anomaly.
     """
 
-    applied: int
-    role: str
+    said: str = ""
+    nodes: tuple[str, ...] = ()
+    at: int | None = None
+    rule: str = ""
 
-    @property
-    def may_lead(self) -> bool:
-        return not self.role.startswith("a ")
 
+NOTHING: Final = Diagnosis()
 
 _STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-bit"})
 """The fault kinds that end a node's process; the node may then lose data that is not on disk."""
+
+
+def add_diagnoses(
+    verdict: Verdict, diagnose: Callable[[Anomaly], Diagnosis], first: Anomaly | None = None
+) -> Verdict:
+    """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
+
+    Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
+    back to that of its cause.
+
+    ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only gains
+    the sentence. It may be a consequence of ``first``, and moving it back in time could make it
+    look like the cause.
+    """
+    if not isinstance(verdict, Invalid):
+        return verdict
+    diagnosed = (_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies)
+    return replace(verdict, anomalies=tuple(diagnosed))
+
+
+def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
+    """Name the fault that came between two contradictory answers, or that held a blamed node."""
+    if not anomaly.evidence:
+        return _of_nodes(history.suffered, anomaly)
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
+    answered = [op for op in ops if isinstance(op.outcome, Ok)]
+    if (culprit := culprit_of(anomaly, answered)) is None:
+        return NOTHING
+    accused = (culprit.node,) if culprit.node and not anomaly.cycle else ()
+    return _disturbed(history, culprit, answered, Acts(clock_for(ops))) or Diagnosis(nodes=accused)
+
+
+def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
+    """Return the operation that ``anomaly`` blames, or else the one that was answered last."""
+    return max(answered, key=lambda op: (op.index == anomaly.culprit, op.completed), default=None)
+
+
+def with_faults(
+    found: Diagnosis, faults: Sequence[FaultWindow], nodes: Sequence[str], at: int
+) -> Diagnosis:
+    """Add to a diagnosis the faults that held ``nodes`` at that time."""
+    shifted = shifted_by(faults)
+    held = [faults_of(faults, node, at) for node in nodes if node not in shifted]
+    return found._replace(said="; ".join(filter(None, (found.said, *held))))
+
+
+def name_of(op: Op, acts: Acts) -> str:
+    """Describe an operation as a short noun phrase, such as "process 3's read"."""
+    match op.call, op.outcome:
+        case Txn(), _:
+            return f"process {op.process}'s transaction"
+        case Read(), Ok(values=(tuple(), *_)):
+            return f"process {op.process}'s read"
+        case ((Add(element=element) | Append(element=element)), _):
+            return f"process {op.process}'s addition of {describe_value(element)}"
+        case _:
+            return acts.attempt(op)
+
+
+def _added(found: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
+    said, nodes, at, rule = found
+    if anomaly.evidence:
+        nodes = anomaly.nodes or nodes
+    elif not is_first:
+        return replace(anomaly, diagnosis=said)
+    if at is not None:
+        anomaly = replace(anomaly, at=at, until=anomaly.at)
+    return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
+
+
+def _of_nodes(faults: Sequence[FaultWindow], anomaly: Anomaly) -> Diagnosis:
+    if anomaly.at is None or not anomaly.nodes:
+        return NOTHING
+    is_death = anomaly.kind == "unexpected death" and not shifted_by(faults)
+    said = died_restarting(faults, anomaly.nodes[-1], 0, anomaly.at) if is_death else ""
+    return with_faults(Diagnosis(said), faults, anomaly.nodes, anomaly.at)
+
+
+def _disturbed(
+    history: History, culprit: Op, answered: Sequence[Op], acts: Acts
+) -> Diagnosis | None:
+    """Say which fault came between two of the contradictory ops in ``answered``, if any."""
+    latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
+    located = [op for op in latest_first if op.node]
+    for why_of in (_why_unheard, _why_forgotten):
+        for op, earlier in combinations(located, 2):
+            for fault in reversed(history.suffered):
+                if why := why_of(fault, earlier, op):
+                    held = f"{acts.clock(fault.began)} to {acts.clock(fault.ended)}"
+                    # "n0 answered <op> while n1 was not running (kill, 1 s to 2 s), and n1 ..."
+                    return Diagnosis(
+                        f"{earlier.node} answered {name_of(earlier, acts)} {why} ({fault.kind},"
+                        f" {held}), and {op.node} answered {name_of(op, acts)}"
+                        f"{_split_brain(history, fault, earlier.node)}",
+                        tuple(dict.fromkeys((earlier.node, op.node))),
+                    )
+    return None
+
+
+def _split_brain(history: History, fault: FaultWindow, node: str) -> str:
+    """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
+    cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
+    writes = Counter(
+        op.node
+        for op in history.ops
+        if fault.began <= op.invoked and op.completed <= fault.ended and _has_written(op)
+    )
+    if not writes[node]:
+        return ""
+    nodes = {name for cut in cuts for name in cut} | {op.node for op in history.ops}
+    for other, count in writes.most_common():
+        # It is no split brain if a third node reaches both and could have relayed the writes.
+        bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
+        if {(node, other), (other, node)} <= cuts and not bridges:
+            return (
+                f"; during that partition {node} accepted"
+                f" {format_count(writes[node], 'write')} and"
+                f" {other} accepted {count:,}: a split brain"
+            )
+    return ""
 
 
 def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
@@ -93,351 +196,3 @@ def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
 def _has_written(op: Op) -> bool:
     steps = op.call.micro if isinstance(op.call, Txn) else (op.call,)
     return isinstance(op.outcome, Ok) and any(isinstance(s, Add | Append | Write) for s in steps)
-
-
-def _named(op: Op, acts: Acts) -> str:
-    """Describe an operation as a short noun phrase, such as "process 3's read"."""
-    match op.call, op.outcome:
-        case Txn(), _:
-            return f"process {op.process}'s transaction"
-        case Read(), Ok(values=(tuple(), *_)):
-            return f"process {op.process}'s read"
-        case ((Add(element=element) | Append(element=element)), _):
-            return f"process {op.process}'s addition of {describe_value(element)}"
-        case _:
-            return acts.attempt(op)
-
-
-class Diagnosis:
-    """Explains the anomalies of one run.
-
-    Args:
-        history: The operations, and the faults that took effect.
-        traces: The events of every node; their times are on the clock of the history.
-        writes: The index in ``history`` of each write request, by client and sequence number.
-        attempts: The requests that clients sent for each operation, in order of time.
-    """
-
-    def __init__(
-        self,
-        history: History,
-        traces: Mapping[str, Sequence[NodeEvent]],
-        writes: Mapping[tuple[str, int], int],
-        attempts: Mapping[int, Sequence[Attempt]],
-    ) -> None:
-        self._history = history
-        self._traces = traces
-        self._attempts = attempts
-        self._around = Surroundings(history.suffered, traces)
-        self._entries: dict[int, _Entry] = {}
-        self._applied: dict[int, dict[int, str]] = {}
-        self._results: dict[tuple[int, int], dict[int, str]] = {}
-        for node in sorted(traces):
-            for event in traces[node]:
-                if isinstance(event, Applied):
-                    self._applied.setdefault(event.index, {}).setdefault(event.term, node)
-                    results = self._results.setdefault((event.index, event.term), {})
-                    results.setdefault(event.result_digest, node)
-                elif isinstance(event, Answered):
-                    index = writes.get((event.client, event.sequence))
-                    if index is not None:
-                        entry = _Entry(history.op(index), node, event.index, event.term)
-                        self._entries.setdefault(index, entry)
-
-    def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
-        """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
-
-        Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its
-        time back to that of its cause.
-
-        ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only
-        gains the sentence. It may be a consequence of ``first``, and moving it back in time could
-        make it look like the cause.
-        """
-        if not isinstance(verdict, Invalid):
-            return verdict
-        diagnosed = (self._diagnosed(each, is_first=each is first) for each in verdict.anomalies)
-        return replace(verdict, anomalies=tuple(diagnosed))
-
-    def _diagnosed(self, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
-        said, nodes, at, rule = self.of(anomaly)
-        if anomaly.evidence:
-            nodes = anomaly.nodes or nodes
-        elif not is_first:
-            return replace(anomaly, diagnosis=said)
-        if at is not None:
-            anomaly = replace(anomaly, at=at, until=anomaly.at)
-        return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
-
-    def of(self, anomaly: Anomaly) -> Found:
-        """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
-        if not anomaly.evidence:
-            return self._around.explain(anomaly)
-        count = len(self._history.ops)
-        ops = [self._history.op(index) for index in anomaly.evidence if index < count]
-        acts = Acts(clock_for(ops))
-        if (found := self._refused(ops, acts)) is not NOTHING:
-            return found
-        answered = [op for op in ops if isinstance(op.outcome, Ok)]
-        culprit = max(
-            answered, key=lambda op: (op.index == anomaly.culprit, op.completed), default=None
-        )
-        if culprit is None:
-            return NOTHING
-        if not self._traces:
-            accused = (culprit.node,) if culprit.node and not anomaly.cycle else ()
-            return self._disturbed(culprit, answered, acts) or Found(nodes=accused)
-        entries = [self._entries[op.index] for op in ops if op.index in self._entries]
-        entries.sort(key=lambda entry: entry.index, reverse=True)
-        for entry in entries:
-            if (found := self._lost(entry, acts)) is not NOTHING:
-                return found
-        if anomaly.cycle:  # No single answer is wrong.
-            return self._together(answered, acts)
-        if (found := self._executed_again(anomaly, entries, acts)) is not NOTHING:
-            return found
-        if (found := self._renamed(anomaly, ops, acts)) is not NOTHING:
-            return found
-        before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
-        return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
-
-    def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
-        """Name the nodes that reported a failure for an operation that took effect anyway.
-
-        Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
-        The client may have sent that write to several nodes. Blame those that may have been leader
-        at the time, since only a leader executes writes. If none was, blame all that answered.
-        """
-        for op in ops:
-            answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
-            if not isinstance(op.outcome, Failed) or not answers:
-                continue
-            states = [(each, self._state_of(each)) for each in answers]
-            led = [each for each, state in states if state is None or state.may_lead]
-            blamed = led or answers
-            refusals = " and ".join(
-                f"{each.node} had reported that it failed"
-                if each.answer == "answered"
-                else f'{each.node} had answered "{each.answer}"'
-                for each in blamed
-            )
-            return Found(
-                f"{_named(op, acts)} took effect, although {refusals}",
-                tuple(dict.fromkeys(each.node for each in blamed)),
-                blamed[-1].returned,
-            )
-        return NOTHING
-
-    def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Found:
-        """Say which node gave the impossible answer in operation ``culprit``, and in what state.
-
-        Args:
-            before: The log entry of a write that the answer should have reflected, if known.
-            acts: Describes operations in words.
-            repeated: Text with which the diagnosis begins, or "". It says that an append took
-                effect more than once because its client sent it again.
-        """
-        asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
-        node = self._answerer(culprit)
-        if not node:
-            return Found(repeated)
-        said = f"{_named(culprit, acts)} was answered by {node}"
-        if asked is not None and asked.node == node and (state := self._state_of(asked)):
-            said += f", {state.role}" if state.role else ""
-            # An operation with its own entry went through the log, so lag cannot explain it.
-            if own is None and before is not None and state.applied < before.index:
-                missed = f"{acts.attempt(before.op)} (entry {before.index})"
-                said += f", which had not applied {missed} when asked"
-        around = self._around.faults_of(
-            node, culprit.completed if asked is None else asked.departed
-        )
-        sentences = (repeated, said, self._unlike(own), around)
-        return Found("; ".join(filter(None, sentences)), (node,))
-
-    def _answerer(self, op: Op) -> str:
-        """Return the node that answered ``op``; "" if that is unknown."""
-        if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
-            return own.node
-        asked = self._answer_to(op)
-        return "" if asked is None else asked.node
-
-    def _together(self, answered: Sequence[Op], acts: Acts) -> Found:
-        """Say which node answered each operation of a dependency cycle.
-
-        No single answer in a cycle is wrong, so a node is blamed only if it gave all of them.
-        Return ``NOTHING`` if it is unknown who answered one of the operations.
-        """
-        nodes = [self._answerer(op) for op in answered]
-        if not all(nodes):
-            return NOTHING
-        if len(set(nodes)) == 1:
-            return Found(f"{nodes[0]} answered all of these operations", (nodes[0],))
-        pairs = zip(answered, nodes, strict=True)
-        return Found("; ".join(f"{node} answered {_named(op, acts)}" for op, node in pairs))
-
-    def _unlike(self, entry: _Entry | None) -> str:
-        """Name the nodes that got different results from applying ``entry``; "" if none did."""
-        found = {} if entry is None else self._results.get((entry.index, entry.term), {})
-        if entry is None or len(found) < 2:
-            return ""
-        return (
-            f"applying entry {entry.index} gave different results on {' and '.join(found.values())}"
-        )
-
-    def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Found:
-        """Explain a duplicate list element, if a node applied the same append twice.
-
-        Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
-        """
-        added = [entry for entry in entries if isinstance(entry.op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
-            return NOTHING
-        entry, trace = added[0], self._traces[added[0].node]
-        # Copies of one request have the same digest, wherever they stand in the log.
-        digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
-        own = digests.get((entry.index, entry.term))
-        copies: dict[int, int] = {}
-        for event in trace:
-            if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
-                copies.setdefault(event.index, event.at)
-        if len(copies) < 2:
-            return NOTHING
-        first, second, *_ = copies
-        return Found(
-            f"{entry.node} executed {_named(entry.op, acts)} as entry {first}, and again as entry"
-            f" {second}: it did not notice that the request was repeated",
-            (entry.node,),
-            None if entry.node in self._around.shifted else copies[second],
-        )
-
-    def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Found:
-        """Explain a duplicate list element, if a node forwarded the append with a wrong client ID.
-
-        Retries are recognized by client ID, so the client's retry is then executed a second time.
-        Return ``NOTHING`` if the traces do not show this.
-        """
-        added = [op for op in ops if isinstance(op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
-            return NOTHING
-        clients = {each.client for sent in self._attempts.values() for each in sent}
-        for asked, again in pairwise(self._attempts.get(added[0].index, ())):
-            for node in sorted(self._traces.keys() - {asked.node}):
-                for event in self._traces[node]:
-                    if (
-                        isinstance(event, Answered)
-                        and event.client not in clients
-                        and asked.departed <= event.at <= again.departed
-                    ):
-                        return Found(
-                            f"{asked.node} forwarded {_named(added[0], acts)} under the wrong"
-                            f' client name "{event.client}"; {node} executed it as entry'
-                            f" {event.index}, and so took the client's retry for a new request",
-                            (asked.node,),
-                            asked.departed,
-                            "a node keeps the client's name on a request that it forwards",
-                        )
-        return NOTHING
-
-    def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
-        """Explain a duplicate list element by a client's retry; "" if there was no retry."""
-        added = [op for op in ops if isinstance(op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
-            return ""
-        sent = self._attempts.get(added[0].index, ())
-        if len(sent) < 2:
-            return ""
-        return (
-            f"{_named(added[0], acts)} took effect more than once: its client sent it"
-            f" {how_often(len(sent))}, first to {sent[0].node} and last to {sent[-1].node}"
-        )
-
-    def _disturbed(self, culprit: Op, answered: Sequence[Op], acts: Acts) -> Found | None:
-        """Say which fault came between two of the contradictory ops in ``answered``, if any."""
-        latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
-        located = [op for op in latest_first if op.node]
-        for why_of in (_why_unheard, _why_forgotten):
-            for op, earlier in combinations(located, 2):
-                for fault in reversed(self._history.suffered):
-                    if why := why_of(fault, earlier, op):
-                        held = f"{acts.clock(fault.began)} to {acts.clock(fault.ended)}"
-                        # "n0 answered <op> while n1 was not running (kill, 1 s to 2 s), and n1 ..."
-                        return Found(
-                            f"{earlier.node} answered {_named(earlier, acts)} {why} ({fault.kind},"
-                            f" {held}), and {op.node} answered {_named(op, acts)}"
-                            f"{self._split_brain(fault, earlier.node)}",
-                            tuple(dict.fromkeys((earlier.node, op.node))),
-                        )
-        return None
-
-    def _split_brain(self, fault: FaultWindow, node: str) -> str:
-        """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
-        cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
-        writes = Counter(
-            op.node
-            for op in self._history.ops
-            if fault.began <= op.invoked and op.completed <= fault.ended and _has_written(op)
-        )
-        if not writes[node]:
-            return ""
-        nodes = {name for cut in cuts for name in cut} | {op.node for op in self._history.ops}
-        for other, count in writes.most_common():
-            # It is no split brain if a third node reaches both and could have relayed the writes.
-            bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
-            if {(node, other), (other, node)} <= cuts and not bridges:
-                return (
-                    f"; during that partition {node} accepted"
-                    f" {format_count(writes[node], 'write')} and"
-                    f" {other} accepted {count:,}: a split brain"
-                )
-        return ""
-
-    def _lost(self, entry: _Entry, acts: Acts) -> Found:
-        """Say that an acknowledged write was lost: a node applied another entry at its index.
-
-        Return ``NOTHING`` if the traces do not show this.
-        """
-        for term, node in self._applied.get(entry.index, {}).items():
-            if term != entry.term:
-                return Found(
-                    f"{acts.attempt(entry.op)} was lost: {entry.node} acknowledged it as entry"
-                    f" {entry.index} of term {entry.term}, but {node} applied another entry"
-                    f" at that index, of term {term}",
-                    tuple(dict.fromkeys((entry.node, node))),
-                )
-        return NOTHING
-
-    def _answer_to(self, op: Op) -> Attempt | None:
-        """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
-        last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
-        return None if last is None or last.answer != "answered" else last
-
-    def _state_of(self, asked: Attempt) -> _State | None:
-        """Return the state of a node when the request ``asked`` was sent to it, if known."""
-        if asked.returned is None or asked.node not in self._traces:
-            return None
-        if asked.node in self._around.shifted:
-            return None
-        applied, role, term = 0, "follower", 0
-        for event in self._traces[asked.node]:
-            if event.at > asked.returned:
-                break
-            if event.at > asked.departed:
-                if isinstance(event, Booted | RoleChanged):
-                    return _State(applied, "")
-                continue
-            match event:
-                case Booted(snapshot_index=index):
-                    applied, role = index, "follower"
-                case Applied(index=index) | SnapshotInstalled(index=index):
-                    applied = index
-                case RoleChanged(role=role, term=term):
-                    pass
-                case _:
-                    pass
-        if role != "leader":
-            return _State(applied, f"a {role.replace('_', '-')}")
-        newest = self._around.leader(asked.departed)
-        if newest is None or newest.term <= term:
-            return _State(applied, f"the leader of term {term}")
-        by_then = f"{newest.node} already led term {newest.term}"
-        return _State(applied, f"the deposed leader of term {term} ({by_then})")

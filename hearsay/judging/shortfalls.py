@@ -42,7 +42,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
     marks = [e.time for e in events if isinstance(e, Note) and e.text.startswith(MAIN_PHASE)]
-    if record.world is not None or len(marks) < 2:
+    if record.is_simulated or len(marks) < 2:
         return []
     options, main = record.options, _Span(marks[0], marks[1])
     began = {e.op: e.time for e in events if isinstance(e, Invoked) and e.time <= main.ended}

@@ -11,7 +11,7 @@ from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
-from hearsay.lab.diagnosis.derived_messages import NO_MESSAGES, Messages
+from hearsay.judging.messages import NO_MESSAGES, Messages
 
 
 @dataclass(frozen=True, slots=True)

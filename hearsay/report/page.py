@@ -17,8 +17,7 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdi
 from hearsay.errors import ReportError
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
-from hearsay.histories.quantities import format_count
-from hearsay.lab.diagnosis.traced import seconds
+from hearsay.histories.quantities import format_count, seconds
 from hearsay.report import templating
 from hearsay.report.cycle_drawing import draw_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of

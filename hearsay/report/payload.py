@@ -20,7 +20,7 @@ from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_number
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.lab.diagnosis.derived_messages import CLIENTS, KINDS, Messages
+from hearsay.judging.messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
 from hearsay.nemesis.partition import cuts_in, describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle

@@ -377,7 +377,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         faults=options.faults,
         system=options.system,
         bug=options.bug or "",
-        simulated=record.world is not None,
+        simulated=record.is_simulated,
         verdict=judgement.verdict,
         sentence=judgement.sentence,
         found=_found(judgement.checkers),

@@ -193,6 +193,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     ] = None
     tls: Annotated[bool, RunOption(help="Use mutual TLS on every link.", only_live=True)] = False
     seed: Annotated[int, RunOption(help="Seed of every random choice; default: a new one.")]
+    inspector: str = ""
+    """The ``System.inspector`` of the system, so that the run can be judged again without it."""
     reseeded: dict[str, int] = {}
     """Seeds that override ``seed`` for single random streams ("workload", "world/network" ...).
 

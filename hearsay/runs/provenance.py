@@ -7,9 +7,10 @@ from importlib import metadata
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.wall_clock import utc_now
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
@@ -23,7 +24,7 @@ def record_of(
     arguments: tuple[str, ...],
     clock_origin_ns: int,
     *,
-    world: WorldOptions | None = None,
+    world: object = None,
     script: Script | None = None,
     campaign: str = "",
 ) -> RunRecord:
@@ -36,7 +37,7 @@ def record_of(
         versions={name: metadata.version(name) for name in _PACKAGES},
         commit=commit(),
         clock_origin_ns=clock_origin_ns,
-        world=world,
+        world=msgspec.to_builtins(world, str_keys=True),
         script=script,
         campaign=campaign,
     )

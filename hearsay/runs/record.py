@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.client_options import Retries
 from hearsay.workloads.generators.scripted import ScriptedCall
 
 SCHEMA_VERSION: Final = 2
@@ -25,7 +23,7 @@ def as_of(schema_version: int, options: RunOptions) -> RunOptions:
         return options
     return replace(
         options,
-        workload_options={"retries": Retries.EXACTLY_ONCE.value, **options.workload_options},
+        workload_options={"retries": "exactly-once", **options.workload_options},
     )
 
 
@@ -51,7 +49,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
         arguments: The command-line arguments with which the run was originally started.
         clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
             times in traces use that clock.
-        world: The simulated world; ``None`` for a live run.
+        world: The settings of the simulated world, which only the simulator reads; ``None`` for a
+            live run.
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.
     """
@@ -64,6 +63,10 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     versions: dict[str, str]
     commit: str | None
     clock_origin_ns: int
-    world: WorldOptions | None = None
+    world: dict[str, Any] | None = None
     script: Script | None = None
     campaign: str = ""
+
+    @property
+    def is_simulated(self) -> bool:
+        return self.world is not None

@@ -154,7 +154,7 @@ def _sentence(verdict: Verdict | None, problems: list[str], *, under_way: bool) 
 def _configuration(record: RunRecord) -> dict[str, str]:
     return {
         "started": record.started,
-        "world": "live" if record.world is None else "simulated",
+        "world": "simulated" if record.is_simulated else "live",
         **format_options(record.options),
         "code": record.commit or "unknown",
         "campaign": record.campaign or "none",

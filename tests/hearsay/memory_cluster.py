@@ -130,7 +130,7 @@ def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
 def judged_in_memory(options: RunOptions, manners: Manners) -> dict[str, Verdict]:
     """Run ``options``, and return the verdicts by the names of the checkers."""
     events = run_in_memory(options, manners)
-    checks = checks_of(checkers_of(options), events, pair(events), None, Budget())
+    checks = checks_of(checkers_of(options), events, pair(events), {}, Budget())
     return {name: check() for name, check in checks.items()}
 
 

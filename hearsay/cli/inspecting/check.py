@@ -251,10 +251,10 @@ def _verdicts(
         checks = checks_of_journal(reading.events, reading.history, {})
         verdicts |= {name: check() for name, check in checks.items()}
         if isinstance(combine(verdicts.values()), Invalid):
-            from hearsay.judging.diagnosis import Diagnosis
+            from hearsay.judging.diagnosis import add_diagnoses, diagnose_by_faults
 
-            diagnosis = Diagnosis(history, {}, {}, {})
-            verdicts = {name: diagnosis.added_to(each) for name, each in verdicts.items()}
+            diagnose = partial(diagnose_by_faults, history)
+            verdicts = {name: add_diagnoses(each, diagnose) for name, each in verdicts.items()}
     return {name: leaving_out(verdict, reading.left_out) for name, verdict in verdicts.items()}
 
 

@@ -23,7 +23,7 @@ from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
 from hearsay.limits import not_one_of
-from hearsay.report.from_run import communication
+from hearsay.report.from_run import messages_of
 from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts
 from hearsay.wall_clock import deadline_after
@@ -130,7 +130,7 @@ def _shiviz(source: LoadedHistory) -> Iterable[str]:
             f"--to shiviz: shows messages between nodes, so it needs a run; {source.name} is a file"
         )
     analysis = analyze(source.run, Budget(deadline=deadline_after(CHECK_SECONDS)))
-    return shiviz(communication(source.run, analysis).messages.arrows, analysis.traces)
+    return shiviz(messages_of(analysis).arrows, analysis.traces)
 
 
 OF_RUNS: Final = ("shiviz", "dot")

@@ -25,7 +25,7 @@ from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.report.text import COLOURS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.pruning import GIB, LARGE, MIB, prune
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_table import BUILT_IN, bugs_of
 from hearsay.wall_clock import utc_now
 from hearsay.workloads.catalogue import WORKLOADS
 
@@ -157,8 +157,12 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
         raise BadInput(f"--workload: {not_one_of(workload, WORKLOADS)}")
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
         raise BadInput(f"--fault: {not_one_of(fault, FAULT_KINDS)}")
-    if bug and bug not in {*CATALOGUE, "none", "any"} and not index.count(RunFilter(bug=bug)):
-        raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
+    if (
+        bug
+        and bug not in {*(bugs := bugs_of(BUILT_IN)), "none", "any"}
+        and not index.count(RunFilter(bug=bug))
+    ):
+        raise BadInput(f"--bug: {not_a_bug(bug, bugs)}")
     if campaign:
         require_known("--campaign", [campaign], index.values("campaign"))
 

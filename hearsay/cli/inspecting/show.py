@@ -14,6 +14,7 @@ from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import Counts, Latency, stats
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.cli.inspecting.check import FileOptions, check_file
+from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
@@ -21,7 +22,6 @@ from hearsay.histories.history import FaultWindow
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.shortfalls import shortfalls
-from hearsay.lab.cli.planted_bug import style_verdict
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,

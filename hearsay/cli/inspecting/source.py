@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
-from hearsay.lab.cluster.trace_files import read_traces
+from hearsay.judging.inspector import ask, inspect_run
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 
@@ -57,10 +57,14 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)
     run = RunStore(store).find(target)
     journal = read_journal(run.journal)
+    history, traces = history_of(journal), None
+    if with_traces:
+        inspector = inspect_run(run, run.read_record(), journal.events, history)
+        traces = ask(inspector.traces, kind=Mapping, each=Sequence)
     return LoadedHistory(
         name=run.path.name,
-        history=history_of(journal),
+        history=history,
         events=journal.events,
         run=run,
-        traces=read_traces(run, run.read_record())[0] if with_traces else {},
+        traces=traces or {},
     )

@@ -1,4 +1,4 @@
-"""Commands that make runs, live or simulated."""
+"""Commands that make runs of any system."""
 
 from __future__ import annotations
 
@@ -8,13 +8,10 @@ from typing import Annotated, Any
 
 import typer
 
-from hearsay.cli.completion import complete_bug
 from hearsay.cli.options import (
     EPILOG,
     STORE,
-    ExploreOption,
     JobsOption,
-    RunArgument,
     StoreOption,
     takes_run_options,
 )
@@ -68,155 +65,6 @@ def run(
 
 
 @app.command(epilog=EPILOG)
-@takes_run_options(live=False)
-def simulate(
-    options: dict[str, Any],
-    *,
-    seeds: Annotated[
-        str,
-        typer.Option(
-            help="Range of seeds, A..B, or one seed. Options that you omit vary with the seed."
-        ),
-    ] = "0..99",
-    jobs: JobsOption = 0,
-    explore: ExploreOption = "random",
-    failures: Annotated[int, typer.Option(help="Stop after this many seeds have failed.")] = 10,
-    keep: Annotated[
-        bool, typer.Option("--keep", help="Store the run of every seed, not only of failing ones.")
-    ] = False,
-    store: StoreOption = STORE,
-) -> None:
-    """Run many simulated clusters, and check what clients saw.
-
-    Each seed is one run in virtual time, with the same code for nodes, clients and faults as a live
-    run. The same seed gives the same run again.
-    """
-    from hearsay.cli.terminal import Terminal
-    from hearsay.lab.cli.planted_bug import list_bugs
-    from hearsay.lab.cli.simulate import SimulateOptions, run_seeds
-    from hearsay.runs.resolve import read_options
-
-    if options.get("bug") == "list":
-        raise typer.Exit(list_bugs(Terminal()))
-    chosen = SimulateOptions(
-        given=read_options(options),
-        seeds=seeds,
-        jobs=jobs,
-        explore=explore,
-        failures_max=failures,
-        keep=keep,
-    )
-    raise typer.Exit(run_seeds(chosen, store, tuple(sys.argv[1:])))
-
-
-@app.command(epilog=EPILOG)
-def zoo(
-    bugs: Annotated[
-        list[str] | None,
-        typer.Argument(
-            help="Bugs to hunt ('hearsay run --bug list' names them); default: all.",
-            autocompletion=complete_bug,
-        ),
-    ] = None,
-    hunts: Annotated[int, typer.Option(help="Number of hunts for each bug.")] = 3,
-    runs: Annotated[int, typer.Option(help="Give up a hunt after this many simulated runs.")] = 300,
-    seconds: Annotated[
-        float, typer.Option(help="Give up a hunt after about this many CPU seconds.")
-    ] = 60.0,
-    jobs: JobsOption = 0,
-    explore: ExploreOption = "random",
-    json: Annotated[
-        Path | None, typer.Option(help="Write the table to this file, too, as JSON.")
-    ] = None,
-    golden: Annotated[
-        Path | None,
-        typer.Option(help="Shrink the runs that caught a bug, and write them to this directory."),
-    ] = None,
-    shrink_seconds: Annotated[
-        float, typer.Option(help="Stop shrinking a run after this many CPU seconds.")
-    ] = 20.0,
-    live: Annotated[
-        bool,
-        typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
-    ] = False,
-    store: StoreOption = STORE,
-) -> None:
-    """Measure how fast each known bug is found.
-
-    Each bug of the zoo is switched on in turn, and clusters with it are run until a checker
-    reports it. Correct nodes are run as a control.
-    """
-    from hearsay.lab.cli.zoo import ZooOptions, run_zoo
-
-    chosen = ZooOptions(
-        bugs=tuple(bugs or ()),
-        hunts=hunts,
-        runs=runs,
-        seconds=seconds,
-        jobs=jobs,
-        explore=explore,
-        json=json,
-        golden=golden,
-        shrink_seconds=shrink_seconds,
-        live=live,
-    )
-    raise typer.Exit(run_zoo(chosen, store))
-
-
-@app.command(epilog=EPILOG)
-def explore(
-    *,
-    nodes: Annotated[
-        int | None,
-        typer.Option(help="Number of nodes; default: 3, or as many as the bug needs."),
-    ] = None,
-    entries: Annotated[
-        int, typer.Option(help="Number of distinct client writes that the logs may hold.")
-    ] = 2,
-    terms: Annotated[int, typer.Option(help="Last term for which a node may campaign.")] = 3,
-    crashes: Annotated[
-        int,
-        typer.Option(
-            help="Check at every step that a crash would lose no written data: 1 (on) or 0 (off)."
-        ),
-    ] = 1,
-    bug: Annotated[
-        str | None,
-        typer.Option(
-            help="Give all nodes this bug ('hearsay run --bug list' names them).",
-            autocompletion=complete_bug,
-        ),
-    ] = None,
-    time: Annotated[float, typer.Option(help="Stop after this many seconds.")] = 600.0,
-    states: Annotated[int, typer.Option(help="Stop after this many states.")] = 5_000_000,
-    replay: Annotated[
-        str | None,
-        typer.Option(
-            metavar="STEPS", help="Do not search, but replay these steps, as printed by a search."
-        ),
-    ] = None,
-) -> None:
-    """Try all schedules of a small cluster.
-
-    Messages arrive or are lost, nodes time out, crash and restart, clients write and read, in every
-    order. Every state is checked, and a violation is shown with the fewest steps that lead to it.
-    """
-    from hearsay.lab.cli.explore import ExploreOptions, run_explore
-
-    chosen = ExploreOptions(
-        nodes=nodes,
-        entries=entries,
-        terms=terms,
-        crashes=crashes,
-        bug=bug,
-        time=time,
-        states=states,
-        replay=replay,
-    )
-    raise typer.Exit(run_explore(chosen))
-
-
-@app.command(epilog=EPILOG)
 def campaign(
     file: Annotated[Path, typer.Argument(help="Campaign file, such as campaigns/nightly.toml.")],
     jobs: JobsOption = 0,
@@ -249,76 +97,3 @@ def campaign(
         file=file, jobs=jobs, scheduler=scheduler, dask=dask, seconds=seconds, fresh=fresh
     )
     raise typer.Exit(run_campaign(chosen, store))
-
-
-@app.command(epilog=EPILOG)
-def replay(
-    run: RunArgument = "latest",
-    simulated: Annotated[
-        bool,
-        typer.Option(
-            "--simulated", help="Repeat a live run in simulation, as closely as possible."
-        ),
-    ] = False,
-    until: Annotated[
-        float | None,
-        typer.Option(
-            help="Repeat a simulated run up to this virtual time, in seconds, then try many "
-            "ways in which it could have gone on."
-        ),
-    ] = None,
-    then: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SEEDS",
-            help="Range of seeds, A..B, or one seed; the run is continued from --until once "
-            "with each seed. [default: 0..99]",
-        ),
-    ] = None,
-    jobs: JobsOption = 0,
-    store: StoreOption = STORE,
-) -> None:
-    """Run a stored run again.
-
-    A simulated run is repeated exactly. A live run is repeated with the same calls and faults, but
-    with new timing.
-
-    --until lets a simulated run go on differently from that moment, once for each seed: with the
-    same planned faults, but other calls, delays, losses, elections and fault targets. That shows
-    how close a valid run came to failing. Each continuation (a "future") takes as long to compute
-    as the whole run.
-    """
-    if until is not None or then is not None:
-        from hearsay.lab.cli.futures import try_futures
-
-        arguments = tuple(sys.argv[1:])
-        raise typer.Exit(try_futures(run, store, arguments, until_s=until, then=then, jobs=jobs))
-
-    from hearsay.lab.cli.replay import replay_run
-
-    raise typer.Exit(replay_run(run, store, tuple(sys.argv[1:]), simulated=simulated))
-
-
-@app.command(epilog=EPILOG)
-def shrink(
-    run: RunArgument = "latest-failed",
-    anomaly: Annotated[
-        str | None,
-        typer.Option(
-            help="Anomaly that the shrunk run must still show, as 'CHECKER: KIND'; default: the"
-            " first in the run."
-        ),
-    ] = None,
-    seconds: Annotated[float, typer.Option(help="Stop after about this many CPU seconds.")] = 120.0,
-    runs: Annotated[int, typer.Option(help="Stop after this many simulated runs.")] = 10_000,
-    store: StoreOption = STORE,
-) -> None:
-    """Find the fewest calls and faults with which a run still fails.
-
-    They are stored as a new run, together with a regression test. For a live run, similar simulated
-    runs are tried until one fails in the same way.
-    """
-    from hearsay.lab.cli.shrink import ShrinkOptions, shrink_run
-
-    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=seconds, runs=runs)
-    raise typer.Exit(shrink_run(chosen, store, tuple(sys.argv[1:])))

@@ -19,12 +19,12 @@ from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.inspecting.show import show_run
+from hearsay.cli.planted_bug import list_bugs
 from hearsay.cli.running.progress import StatusLine
 from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import live_options, plan_faults
 from hearsay.exit_codes import ExitCode, worst
 from hearsay.judging.analysis import analyze
-from hearsay.lab.cli.planted_bug import list_bugs
 from hearsay.live.run import run_live
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions

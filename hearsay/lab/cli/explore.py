@@ -12,11 +12,11 @@ from rich.console import Console
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.verdict import Cause, Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.interrupts import interrupted_once
+from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.quantities import format_count
-from hearsay.lab.cli.planted_bug import style_verdict
 from hearsay.lab.exploration.exhaustive.macro_step import MacroStep
 from hearsay.lab.exploration.exhaustive.schedule import (
     Stage,

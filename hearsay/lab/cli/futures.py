@@ -65,7 +65,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     Raises:
         BadInput: The run is not simulated, or it ends before ``until_s`` seconds.
     """
-    if run.read_record().world is None:
+    if not run.read_record().is_simulated:
         command = f"hearsay replay {run.path.name} --simulated"
         raise BadInput(
             f"--until: {run.path} is a live run, and only simulated runs can branch into futures;"

@@ -1,4 +1,4 @@
-"""``hearsay replay``: run a stored run again."""
+"""``hearsay replay``: run a stored run again, in simulation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from rich.console import Console
 
 from hearsay.checker.base import Budget
 from hearsay.cli.conclusion import conclude
-from hearsay.cli.running.run import run_one
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
@@ -17,27 +16,24 @@ from hearsay.judging.analysis import analyze
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.files import write_run
-from hearsay.lab.simulated.run import Plan, fitting_schedule, read_plan, simulate
+from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.wall_clock import deadline_after
 
 
-def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated: bool) -> ExitCode:
-    """Repeat a run as a new run, judge it, and return its exit code.
+def replay_simulated(
+    first: RunDirectory, store: Path, arguments: tuple[str, ...], *, is_asked: bool
+) -> ExitCode:
+    """Repeat a run in simulation as a new run, judge it, and return its exit code.
 
-    A simulated run is repeated exactly, and the two journals are compared.  A live run is repeated
-    with the same calls and faults, but its timing differs.  If ``simulated`` is set, a live run is
-    instead approximated by a simulated one, which can then be repeated exactly.
+    A simulated run is repeated exactly, and the two journals are compared.  A live run is
+    approximated, and the result can then be repeated exactly.  ``is_asked`` is ``--simulated``.
     """
     console = Terminal()
     runs = RunStore(store)
-    first = runs.find(name)
     record = first.read_record()
-    if record.world is None and not simulated:
-        schedule = fitting_schedule(first, record.options)
-        return run_one(record.options, schedule, runs, arguments, console).code
-    if record.world is None:
+    if not record.is_simulated:
         command = shlex.join(("hearsay", "replay", first.path.name, "--simulated"))
         plan = plan_from_live_run(first, record)
         code, again = _simulated(plan, runs, command, arguments, console)
@@ -46,7 +42,7 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
             f" 'hearsay replay {again.path.name}' repeats the simulation exactly."
         )
         return code
-    if simulated:
+    if is_asked:
         raise BadInput(
             f"--simulated: {first.path} is already a simulated run; leave out the option"
         )

@@ -57,7 +57,7 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     first = runs.find(chosen.run)
     record = first.read_record()
     spent = spent_after(chosen.seconds)
-    if record.world is None:
+    if not record.is_simulated:
         found = _failing(first, record, chosen, spent, console)
         if found is None:
             return ExitCode.INCONCLUSIVE

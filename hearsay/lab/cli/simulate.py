@@ -26,6 +26,7 @@ from hearsay.checker.reasons import Reason, group_reasons, reasons_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
+from hearsay.cli.planted_bug import unseen
 from hearsay.cli.terminal import Terminal, screen_width
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict, worst
@@ -33,7 +34,6 @@ from hearsay.histories.cluster.event import Completed, FaultBegan
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
-from hearsay.lab.cli.planted_bug import unseen
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan, simulate

@@ -11,7 +11,6 @@ from hearsay.histories.journal import read_trace
 from hearsay.runs.record import RunRecord
 from hearsay.runs.seal import broken_seals
 from hearsay.runs.store import RunDirectory
-from hearsay.system_table import BUILT_IN
 
 
 def read_traces(
@@ -24,8 +23,6 @@ def read_traces(
     Raises:
         HistoryError: A trace is malformed.
     """
-    if record.options.system != BUILT_IN:
-        return {}, []  # Only the built-in nodes write traces.
     files = run.traces()
     traces: dict[str, Sequence[NodeEvent]] = {}
     warnings: list[str] = []

@@ -1,16 +1,13 @@
-"""Find the messages of a run: the arrows of a space-time diagram (Lamport 1978).
+"""Derive the messages of a live run of the built-in cluster.
 
-A simulated run can be repeated to record every message. Live nodes do not record messages, so the
-arrows of a live run are derived from what the traces prove: votes, entries pulled from a sync
-source, commit indices learned from the leader, and answers to clients.
+Live nodes do not record messages, so the arrows are derived from what the traces prove: votes,
+entries pulled from a sync source, commit indices learned from the leader, and answers to clients.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from heapq import nsmallest
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from hearsay.histories.cluster.trace import (
@@ -24,44 +21,12 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
+from hearsay.judging.messages import CLIENTS, Arrow, Messages, nearest
 from hearsay.lab.cluster.client_log import Attempt
-
-CLIENTS: Final = "clients"
-KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
-ARROWS_MAX: Final = 12_000
 
 Write: TypeAlias = tuple[str, int]
 """The ID of a write: its client and sequence number. Nodes use it to detect retries."""
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Arrow:
-    """One message, with the times at which it departed and arrived, in nanoseconds.
-
-    ``arrived`` is ``None`` if the message never arrived, or if nobody knows.  ``source`` and
-    ``target`` are nodes or ``CLIENTS``; ``kind`` is one of ``KINDS``.
-    """
-
-    departed: int
-    arrived: int | None
-    source: str
-    target: str
-    kind: str
-    text: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Messages:
-    """Messages in the order of their departure.
-
-    ``remark`` is a note for the report: how the messages were found, and which are left out.
-    """
-
-    arrows: tuple[Arrow, ...]
-    remark: str
-
-
-NO_MESSAGES: Final = Messages(arrows=(), remark="")
 
 _DERIVED: Final = (
     "Nodes do not record messages, so the arrows are inferred from the nodes' traces. Each runs "
@@ -101,32 +66,6 @@ def derive_messages(
     yield from _exchanges(attempts, _acknowledged(traces, cluster, writes))
 
 
-def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Messages:
-    """Return the ``ARROWS_MAX`` messages (arrows) that were sent nearest to one of ``moments``.
-
-    Without ``moments``, return the earliest ones. At most ``ARROWS_MAX`` are held in memory.
-    """
-    ordered = sorted(moments)
-    count = 0
-
-    def counted() -> Iterator[Arrow]:
-        nonlocal count
-        for count, arrow in enumerate(arrows, start=1):  # noqa: B007  ``nearest`` reads it below.
-            yield arrow
-
-    kept = nsmallest(
-        ARROWS_MAX,
-        counted(),
-        key=lambda arrow: (_distance(arrow.departed, ordered), arrow.departed),
-    )
-    kept.sort(key=lambda arrow: (arrow.departed, arrow.source, arrow.target))
-    if count > len(kept):
-        nearby = "those sent nearest to a violation (or to a fault, if there is no violation)"
-        which = nearby if moments else "the first ones"
-        remark += f" Shows {len(kept):,} of {count:,} messages: {which}."
-    return Messages(arrows=tuple(kept), remark=remark.strip())
-
-
 def derived_messages(
     traces: Mapping[str, Sequence[NodeEvent]],
     history: History,
@@ -139,12 +78,6 @@ def derived_messages(
     if attempts:
         remark += _MET
     return nearest(derive_messages(traces, history, writes, attempts), moments, remark)
-
-
-def _distance(at: int, moments: Sequence[int]) -> int:
-    place = bisect_left(moments, at)
-    around = moments[max(0, place - 1) : place + 1]
-    return min((abs(at - moment) for moment in around), default=at)
 
 
 class _Recorded:

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from hearsay.judging.messages import CLIENTS, Arrow
 from hearsay.lab.cluster.client_log import Attempt, answer_of
-from hearsay.lab.diagnosis.derived_messages import CLIENTS, Arrow
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (

@@ -7,10 +7,11 @@ from typing import Final
 
 from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, Voted, VoteTold
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import format_count, how_often
-from hearsay.lab.diagnosis.traced import NOTHING, Found, Traced, last_change, names, seconds
+from hearsay.histories.quantities import format_count, how_often, seconds
+from hearsay.judging.diagnosis import NOTHING, Diagnosis
+from hearsay.lab.diagnosis.traced import Traced, last_change, names
 
-# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 STAND: Final = "a node that hears of no leader for an election time-out must stand for election"
 MAJORITY: Final = "a candidate with a majority of the votes must win the pre-vote or election"
 MATCH: Final = "a sync source that has the puller's last entry must send the entries that follow"
@@ -32,7 +33,7 @@ def is_recent(at: int, since: int, until: int) -> bool:
 
 def leaderless(
     run: Traced, nodes: tuple[str, ...], since: int, until: int, shifted: Collection[str]
-) -> Found:
+) -> Diagnosis:
     """Describe the elections during the leaderless interval [since, until], and why they failed.
 
     ``nodes`` are those that the anomaly blames for the lack of a leader; ``shifted`` are those with
@@ -46,7 +47,7 @@ def leaderless(
             stood[node] = asked[0]
     if not stood:
         said = f"nobody stood for election from {seconds(since)} to {seconds(until)}"
-        return NOTHING if shifted else Found(said, at=since, rule=STAND)
+        return NOTHING if shifted else Diagnosis(said, at=since, rule=STAND)
     began = min(stood.values())
     said = f"{names(stood)} stood for election from {seconds(began)} on"
     voters = max(
@@ -58,18 +59,20 @@ def leaderless(
         most = f"{len(votes[term, best])} of {voters} votes"
         if 2 * len(votes[term, best]) > voters and term < max(votes)[0]:
             said += f"; {best} was given {most} in term {term}, but did not take office"
-            return Found(said, (best,), began, MAJORITY)
+            return Diagnosis(said, (best,), began, MAJORITY)
         terms = format_count(len({term for term, _ in votes}), "term")
         said += f", in {terms}; no candidate got more than {most}"
-        return Found(said, tuple(sorted(stood)), began)
+        return Diagnosis(said, tuple(sorted(stood)), began)
     said += ", but never got beyond asking for pre-votes"
     if 2 * len(stood) > voters:
-        return Found(f"{said}, although they are a majority", tuple(sorted(stood)), began, MAJORITY)
+        return Diagnosis(
+            f"{said}, although they are a majority", tuple(sorted(stood)), began, MAJORITY
+        )
     # A node that has lost its disk must not stand for election.
     wiped = {n for n in nodes for boot in run.events(n, Booted, 0, until)[-1:] if boot.recovering}
     if idle := tuple(node for node in nodes if node not in stood and node not in wiped):
-        return Found(f"only {said}", idle, since, STAND)
-    return Found(f"only {said}", at=began)
+        return Diagnosis(f"only {said}", idle, since, STAND)
+    return Diagnosis(f"only {said}", at=began)
 
 
 def _votes(
@@ -88,7 +91,9 @@ def _votes(
     return votes
 
 
-def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int) -> Found:
+def left_behind(
+    run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int
+) -> Diagnosis:
     """Explain why one of ``nodes`` did not catch up with the log of ``leader``.
 
     Explain only the first node that lags. If none lags, say when the last one caught up.
@@ -103,7 +108,7 @@ def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, u
                 circle(run, node, healed, until),
                 _endless_pull(run, node, healed, until),
             )
-            idle = Found(f"{node} has received no entry since {seconds(last)}")
+            idle = Diagnosis(f"{node} has received no entry since {seconds(last)}")
             if is_recent(last, healed, until):
                 return idle
             return next((found for found in causes if found.said), idle)
@@ -113,14 +118,14 @@ def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, u
     copied = max(led.from_at, *(last_change(run.life.logs[node], until) for node in followers))
     boots = run.events(leader, Booted, 0, led.from_at)[1:]
     restart = f" restarted at {seconds(boots[-1].at)} and" if boots else ""
-    return Found(
+    return Diagnosis(
         f"{leader}{restart} has led term {led.term} since {seconds(led.from_at)};"
         f" {names(followers)} had its whole log from {seconds(copied)} on",
         at=copied,
     )
 
 
-def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
+def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Diagnosis:
     """Explain why the log of ``node`` stopped growing, if its pulls kept failing."""
     index, term = run.last_entry(node, until)
     entry = f"entry {index} of term {term}"
@@ -135,19 +140,19 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
         )
         if count > 1 and run.log(source, at).get(index) == term:
             said = f"{descriptions}, although {source} has {node}'s last entry, {entry}"
-            return Found(said, (source,), at, MATCH)
+            return Diagnosis(said, (source,), at, MATCH)
         if count > 1 and (newer := run.last_entry(source, at)[1]) > term:
             said = (
                 f"{descriptions}; the log of {source} ends in the later term {newer},"
                 f" but {node} never"
                 f" dropped its own conflicting {entry}"
             )
-            return Found(said, (node,), at, ROLL_BACK)
+            return Diagnosis(said, (node,), at, ROLL_BACK)
         return NOTHING
     sources = tuple(sorted({each.source for each in failed}))
     lacks = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
     backlog = f"; it was {format_count(lacks, 'entry')} behind" if lacks > 0 else ""
-    return Found(
+    return Diagnosis(
         f"from {seconds(failed[0].at)} on, {node} gave up {len(failed)} pulls because no answer"
         f" came from {names(sources)}, with no fault active{backlog}",
         sources,
@@ -156,7 +161,7 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
     )
 
 
-def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
+def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Diagnosis:
     """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
     source, (index, term) = run.source(node, until), run.last_entry(node, until)
     ahead = [p.at for p in run.life.logs.get(source, ()) if p.value[::-1] > (term, index)]
@@ -174,7 +179,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
     snapshots = run.events(source, SnapshotTaken, 0, until)
     if run.events(node, PullFailed, since, until) or any(s.index > index for s in snapshots):
         return NOTHING
-    return Found(
+    return Diagnosis(
         f"{node} has received no entry from {source} since {seconds(since)}, although {source} has"
         f" newer ones; {node} kept waiting instead of pulling again",
         (node,),
@@ -183,7 +188,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
     )
 
 
-def circle(run: Traced, node: str, since: int, at: int) -> Found:
+def circle(run: Traced, node: str, since: int, at: int) -> Diagnosis:
     """Return a diagnosis if ``node`` is in a cycle of followers that pull from each other.
 
     The cycle must have lasted for the last quarter of [since, at]. Correct nodes may form one
@@ -205,4 +210,4 @@ def circle(run: Traced, node: str, since: int, at: int) -> Found:
     ):
         return NOTHING
     said = f"{names(path)} had been each other's sync sources since {seconds(closed)}"
-    return Found(said, tuple(sorted(path)), closed, NO_CIRCLE)
+    return Diagnosis(said, tuple(sorted(path)), closed, NO_CIRCLE)

@@ -18,11 +18,13 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
+from hearsay.histories.quantities import seconds
+from hearsay.judging.diagnosis import NOTHING, Diagnosis, with_faults
+from hearsay.judging.faults_around import died_restarting, hits, latest_hit, shifted_by
 from hearsay.lab.diagnosis import stalls, wrong_copies
-from hearsay.lab.diagnosis.traced import NOTHING, Found, Traced, seconds
-from hearsay.nemesis.partition import cuts_in
+from hearsay.lab.diagnosis.traced import Traced
 
-# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
 UP_TO_DATE: Final = "a node may vote only for a candidate whose log is at least as new as its own"
 NEWER_ONLY: Final = "only a follower may drop entries, and only if its source's last term is later"
@@ -46,13 +48,7 @@ class Surroundings:
         self._traces = traces
         self._run = Traced(traces)
         self._life = self._run.life
-        self.shifted = {
-            node
-            for fault in faults
-            if effects_of(fault.kind) & Effect.SHIFTS_CLOCK
-            for node in fault.nodes
-        }
-        """The nodes whose clocks a fault has shifted, so that their trace times are unreliable."""
+        self.shifted = shifted_by(faults)
 
     def leader(self, at: int) -> Leadership | None:
         """Return the leadership with the highest term that had certainly begun by time ``at``."""
@@ -60,16 +56,7 @@ class Surroundings:
         begun = [led for led in led_by_then if led.node not in self.shifted]
         return max(begun, key=lambda led: led.term, default=None)
 
-    def faults_of(self, node: str, at: int) -> str:
-        """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
-        descriptions = [
-            f"{what} ({fault.kind} since {seconds(fault.began)})"
-            for fault in self._faults
-            if fault.began <= at <= fault.ended and (what := _suffered(fault, node))
-        ]
-        return " and ".join(descriptions)
-
-    def explain(self, anomaly: Anomaly) -> Found:
+    def explain(self, anomaly: Anomaly) -> Diagnosis:
         """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
         if anomaly.at is None or not anomaly.nodes:
             return NOTHING
@@ -78,10 +65,9 @@ class Surroundings:
             found = self._unsettled(anomaly, at)
         else:
             found = NOTHING if self.shifted else self._cause(anomaly, anomaly.nodes[-1], at)
-        held = [self.faults_of(each, at) for each in anomaly.nodes if each not in self.shifted]
-        return found._replace(said="; ".join(filter(None, (found.said, *held))))
+        return with_faults(found, self._faults, anomaly.nodes, at)
 
-    def _unsettled(self, anomaly: Anomaly, at: int) -> Found:
+    def _unsettled(self, anomaly: Anomaly, at: int) -> Diagnosis:
         """Explain why a cluster had not settled by time ``at``: nobody leads, or nodes lag."""
         # Ignore later leaders: live nodes still hand over their leadership when they shut down.
         led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
@@ -96,7 +82,7 @@ class Surroundings:
             return stalls.left_behind(self._run, anomaly.nodes, last.node, healed, at)
         said, gone = "no node has ever led", 0
         if last is not None:
-            crashes = self._hits(Effect.ENDS_PROCESS, last.node, last.until_at, at)
+            crashes = hits(self._faults, Effect.ENDS_PROCESS, last.node, last.until_at, at)
             was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
             gone = crashes[0].began if was_killed else last.until_at
             said = (
@@ -105,7 +91,7 @@ class Surroundings:
             if was_killed:
                 said = f"a fault stopped {last.node}, the last leader, at {seconds(gone)}"
         if stalls.is_recent(gone, healed, at):
-            return Found(said)
+            return Diagnosis(said)
         found = stalls.leaderless(self._run, anomaly.nodes, max(gone, healed), at, self.shifted)
         return found._replace(said="; ".join(filter(None, (said, found.said))))
 
@@ -114,11 +100,11 @@ class Surroundings:
         booted = max((boot.at for boot in self._run.events(node, Booted, 0, at)), default=0)
         return bool(self._run.events(node, Stopped, booted, at))
 
-    def _cause(self, anomaly: Anomaly, node: str, at: int) -> Found:
+    def _cause(self, anomaly: Anomaly, node: str, at: int) -> Diagnosis:
         run, found = self._run, NOTHING
         match anomaly.kind:
             case "terms never go back" | "recovery":
-                found = Found(self._restart(node, at))
+                found = Diagnosis(self._restart(node, at))
             case "no leader":
                 found = stalls.leaderless(run, anomaly.nodes, anomaly.since or 0, at, ())
             case "one vote a term":
@@ -126,7 +112,7 @@ class Surroundings:
                 leaders = sorted({led.node for led in self._life.leaderships if led.term == term})
                 if len(leaders) > 1:
                     both = " and ".join(leaders)
-                    found = Found(f"as a result, {both} both became leader of that term")
+                    found = Diagnosis(f"as a result, {both} both became leader of that term")
             case "commit rule":
                 found = wrong_copies.wrong_commit(run, node, at)
             case "entries come from leaders" | "log matching":
@@ -147,7 +133,7 @@ class Surroundings:
                 pass
         return found
 
-    def _held_up(self, anomaly: Anomaly, at: int) -> Found:
+    def _held_up(self, anomaly: Anomaly, at: int) -> Diagnosis:
         """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
         since, leader = anomaly.since or 0, self.leader(at)
         if leader and not any(f.began <= at and since < f.ended for f in self._faults):
@@ -159,13 +145,13 @@ class Surroundings:
         sources = ((each, self._run.source(each, at)) for each in anomaly.nodes)
         pulled = "; ".join(f"{n} pulled entries from {s}" for n, s in sources if s)
         found = stalls.circle(self._run, anomaly.nodes[-1], since, at)
-        return found if found.said else Found(pulled)
+        return found if found.said else Diagnosis(pulled)
 
     def _restart(self, node: str, at: int) -> str:
         """Describe the faults that led up to a restart of ``node`` at time ``at``; "" if none."""
         if not self._run.events(node, Booted, at, at):
             return ""
-        lost = self._latest(Effect.FORGETS, node, at)
+        lost = latest_hit(self._faults, Effect.FORGETS, node, at)
         if lost and not self._run.last_entry(node, at)[0]:
             return (
                 f"a fault destroyed data of {node} ({lost}); a correct node notices that,"
@@ -175,28 +161,27 @@ class Surroundings:
         descriptions = [
             f"{node} kept reporting its writes as durable during {fault.kind}"
             f" ({seconds(fault.began)} to {seconds(fault.ended)})"
-            for fault in self._hits(Effect.HINDERS_DISK, node, since, at)
+            for fault in hits(self._faults, Effect.HINDERS_DISK, node, since, at)
             if fault.kind in {"read-only-disk", "fail-sync"}
             and self._run.events(node, Persisted, fault.began, min(fault.ended, at) - 1)
         ][:1]
-        ends = self._hits(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at)
+        ends = hits(self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at)
         if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
             last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
             when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
             descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
         elif ends:
-            descriptions.append(
-                f"a fault had stopped {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
-            )
+            stop = latest_hit(self._faults, Effect.ENDS_PROCESS, node, at)
+            descriptions.append(f"a fault had stopped {node} ({stop})")
         return "; ".join(descriptions)
 
-    def _unelected(self, node: str, at: int) -> Found:
+    def _unelected(self, node: str, at: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
         won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
         term = value_at(self._life.terms.get(node, ()), at, 0)
         if not won or won[-1].term >= term or self._run.role(node, at) != "leader":
             return NOTHING
-        return Found(
+        return Diagnosis(
             f"{node} kept leading in term {term}, although it was elected for term {won[-1].term}:"
             f" it did not step down when it saw a later term at {seconds(won[-1].until_at)}",
             (node,),
@@ -204,7 +189,7 @@ class Surroundings:
             STEP_DOWN,
         )
 
-    def _careless_votes(self, leader: str, at: int) -> Found:
+    def _careless_votes(self, leader: str, at: int) -> Diagnosis:
         """Say which nodes voted for ``leader`` although their own logs were newer."""
         term = value_at(self._life.terms.get(leader, ()), at, 0)
         end, last_term = self._run.last_entry(leader, at - 1)
@@ -218,7 +203,7 @@ class Surroundings:
                     times.append(event.at)
         if not careless:
             return NOTHING
-        return Found(
+        return Diagnosis(
             f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
             f" newer logs voted for it: {', '.join(careless.values())}",
             tuple(careless),
@@ -226,11 +211,11 @@ class Surroundings:
             UP_TO_DATE,
         )
 
-    def _cause_of_death(self, anomaly: Anomaly, node: str, at: int) -> Found:
+    def _cause_of_death(self, anomaly: Anomaly, node: str, at: int) -> Diagnosis:
         run = self._run
         booted = max((b.at for b in self._life.boots if b.node == node and b.at <= at), default=0)
-        if crash := self._latest(Effect.ENDS_PROCESS, node, at, since=booted):
-            return Found(f"{node} died while restarting after a fault ({crash})")
+        if said := died_restarting(self._faults, node, booted, at):
+            return Diagnosis(said)
         source = run.source(node, at)
         # The explanations below apply only if an assertion about the log stopped the node.
         if not source or "log" not in anomaly.explanation:
@@ -243,51 +228,14 @@ class Surroundings:
                     f" {snapshot.term} at {seconds(snapshot.at)}, but kept its own log, which ends"
                     f" with entry {index} of term {term}"
                 )
-                return Found(said, (node,), snapshot.at, REPLACE)
+                return Diagnosis(said, (node,), snapshot.at, REPLACE)
         their_index, their_term = run.last_entry(source, at)
         role = run.role(node, at).replace("_", "-")
         who = node if role in {"follower", ""} else f"{node}, a {role},"
         said = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
-        if lost := self._latest(Effect.FORGETS, source, at):
+        if lost := latest_hit(self._faults, Effect.FORGETS, source, at):
             said += f"; {source} had lost its disk ({lost})"
         if "would commit" in anomaly.explanation:
-            return Found(said, rule=rule_broken_by("commit point within the log"))
+            return Diagnosis(said, rule=rule_broken_by("commit point within the log"))
         is_needless = "would delete" in anomaly.explanation and their_term <= term
-        return Found(said, rule=NEWER_ONLY if is_needless else "")
-
-    def _hits(self, effect: Effect, node: str, since: int, until: int) -> list[FaultWindow]:
-        """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
-        return [
-            fault
-            for fault in self._faults
-            if node in fault.nodes
-            and since <= fault.began <= until
-            and effects_of(fault.kind) & effect
-        ]
-
-    def _latest(self, effect: Effect, node: str, at: int, since: int = 0) -> str:
-        """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
-        hits = self._hits(effect, node, since, at)
-        return f"{hits[-1].kind} at {seconds(hits[-1].began)}" if hits else ""
-
-
-def _suffered(fault: FaultWindow, node: str) -> str:
-    """Describe what a fault did to a node, as in "n0 heard nothing from n1"; "" if nothing."""
-    cuts = cuts_in(fault.detail)
-    deaf = {link.source for link in cuts if link.target == node}
-    mute = {link.target for link in cuts if link.source == node}
-    if both := deaf & mute:
-        return f"{node} had no connection to {_names(both)}"
-    if deaf:
-        return f"{node} heard nothing from {_names(deaf)}"
-    if mute:
-        return f"{_names(mute)} heard nothing from {node}"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
-        return f"the clock of {node} was wrong"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.PAUSES_PROCESS:
-        return f"{node} was paused"
-    return ""
-
-
-def _names(nodes: set[str]) -> str:
-    return " and ".join(sorted(nodes))
+        return Diagnosis(said, rule=NEWER_ONLY if is_needless else "")

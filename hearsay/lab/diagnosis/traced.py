@@ -1,9 +1,9 @@
-"""Query the traces of a run (``Traced``), and represent a diagnosis (``Found``)."""
+"""Query the traces of a run."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import TypeVar
 
 from hearsay.checker.raft.life import Point, cluster_life, value_at
 from hearsay.histories.cluster.trace import (
@@ -13,31 +13,10 @@ from hearsay.histories.cluster.trace import (
     SnapshotInstalled,
     Truncated,
 )
-from hearsay.histories.op import SECOND
 from hearsay.histories.quantities import join_names
 
 T = TypeVar("T")
 E = TypeVar("E", bound=NodeEvent)
-
-
-class Found(NamedTuple):
-    """The diagnosis of an anomaly.
-
-    Attributes:
-        said: A sentence that says what went wrong, without a full stop.
-        nodes: The nodes to blame.
-        at: The time of their mistake, if it came before the anomaly became visible.
-        rule: The protocol rule that they broke; "" to use the general rule for this kind of
-            anomaly.
-    """
-
-    said: str = ""
-    nodes: tuple[str, ...] = ()
-    at: int | None = None
-    rule: str = ""
-
-
-NOTHING: Final = Found()
 
 
 class Traced:
@@ -99,10 +78,6 @@ def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
 def last_change(points: Sequence[Point[T]], at: int) -> int:
     """Return when the time series ``points`` last changed, up to time ``at``; 0 if it never did."""
     return max((point.at for point in points if point.at <= at), default=0)
-
-
-def seconds(at: int) -> str:
-    return f"{at / SECOND:.3f} s"
 
 
 def names(nodes: Iterable[str]) -> str:

@@ -21,9 +21,11 @@ from hearsay.histories.cluster.trace import (
     SourceChosen,
 )
 from hearsay.histories.op import FOREVER
-from hearsay.lab.diagnosis.traced import NOTHING, Found, Traced, log_after, names, seconds
+from hearsay.histories.quantities import seconds
+from hearsay.judging.diagnosis import NOTHING, Diagnosis
+from hearsay.lab.diagnosis.traced import Traced, log_after, names
 
-# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 COMPARE: Final = (
     "a sync source that lacks the puller's last entry must only say that their logs differ"
 )
@@ -36,7 +38,7 @@ VOTERS: Final = (
 )
 
 
-def wrong_commit(run: Traced, node: str, at: int) -> Found:
+def wrong_commit(run: Traced, node: str, at: int) -> Diagnosis:
     """Explain why, at time ``at``, a follower committed an entry that no leader had committed."""
     commits = run.events(node, Committed, at, at)
     if not commits or any(each.leader_term is not None for each in commits):
@@ -50,7 +52,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
             if source_term not in {None, term}
             else ""
         )
-        return Found(
+        return Diagnosis(
             f"{node} pulled from {teller}, which sent its own commit point as if their logs"
             f" matched; but {teller} never had entry {index} of term {term}{has}",
             (teller,),
@@ -59,7 +61,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     applied = (e for other in run.traces for e in run.events(other, Applied, 0, at))
     rival = next((e for e in applied if e.index == index and e.term != term), None)
     if teller == "gossip" and rival is not None:
-        return Found(
+        return Diagnosis(
             f"the committed entry {index} is of term {rival.term}; {node} adopted a commit point"
             f" from gossip, although its own entry {index} is of term {term}",
             rule=OWN_BRANCH,
@@ -70,11 +72,11 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     known = max((point.value for point in points if point.at <= at), default=index)
     if known < index and _appended(run, source, index, term):
         said = f"{node} had pulled that entry from {source}, whose commit point was only {known}"
-        return Found(said, rule=FOLLOW_COMMIT)
-    return Found(rule=FOLLOW_COMMIT)
+        return Diagnosis(said, rule=FOLLOW_COMMIT)
+    return Diagnosis(rule=FOLLOW_COMMIT)
 
 
-def wrong_entry(run: Traced, node: str, at: int) -> Found:
+def wrong_entry(run: Traced, node: str, at: int) -> Diagnosis:
     """Blame the sync source of ``node`` if it sent an entry although their logs did not match.
 
     Example: n1 sent entry 8 to n2, but entry 7 has term 3 on n1 and term 2 on n2. Only the first
@@ -89,7 +91,7 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
         own = log_after(run.before(node, entry)).get(index)
         source_term = log_after(run.before(source, sent[0])).get(index)
         if None not in {own, source_term} and own != source_term:
-            return Found(
+            return Diagnosis(
                 f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
                 f" entry before it is of term {source_term} on {source}"
                 f" and of term {own} on {node}",
@@ -99,7 +101,7 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
     return NOTHING
 
 
-def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Found:
+def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Diagnosis:
     """Find the restart or snapshot after which a node's voter set disagreed with its own log.
 
     Search the traces of ``nodes`` up to time ``at``. Return ``NOTHING`` if there is no such event.
@@ -137,7 +139,7 @@ def _voters_from(
     voters: tuple[str, ...],
     *,
     are_new: bool,
-) -> Found:
+) -> Diagnosis:
     """Say how a restart or snapshot (``event``) left ``node`` with the wrong ``voters``.
 
     ``are_new`` is true if the wrong voters came with the snapshot. The node that took the snapshot
@@ -147,19 +149,21 @@ def _voters_from(
     if isinstance(event, Booted):
         index = event.snapshot_index
         how = f" from its snapshot of entry {index}" if index else ""
-        return Found(f"{node} restarted {when}{how} with {wrong}", (node,), event.at)
+        return Diagnosis(f"{node} restarted {when}{how} with {wrong}", (node,), event.at)
     snapshot = f"a snapshot of entry {event.index}"
     if not are_new:
-        return Found(f"{node} installed {snapshot} {when} but still had {wrong}", (node,), event.at)
+        return Diagnosis(
+            f"{node} installed {snapshot} {when} but still had {wrong}", (node,), event.at
+        )
     source = _source_of(run, node, event)
     for taken in run.events(source, SnapshotTaken, 0, event.at):
         if taken.index == event.index:
             said = f"{node} installed {snapshot}, which {source} took at {seconds(taken.at)}"
-            return Found(f"{said} with {wrong}", (source,), taken.at)
-    return Found(f"{node} installed {snapshot} {when} with {wrong}")
+            return Diagnosis(f"{said} with {wrong}", (source,), taken.at)
+    return Diagnosis(f"{node} installed {snapshot} {when} with {wrong}")
 
 
-def odd_snapshot(run: Traced, node: str, at: int) -> Found:
+def odd_snapshot(run: Traced, node: str, at: int) -> Diagnosis:
     """Name the one node whose snapshot of a log prefix differs from those of the other nodes.
 
     The prefix is the one of which ``node`` took a snapshot at time ``at``.
@@ -175,7 +179,7 @@ def odd_snapshot(run: Traced, node: str, at: int) -> Found:
             said = (
                 f"{names(many[0])} agree on that snapshot; only the state of {names(few)} differs"
             )
-            return Found(said, tuple(few))
+            return Diagnosis(said, tuple(few))
     return NOTHING
 
 

@@ -12,12 +12,13 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from hearsay.driver.driver import Phase
+from hearsay.driver.planning import fitting_schedule
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Invoked, Note
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.simpler_plans import with_seed
-from hearsay.lab.simulated.run import SETTLE_MAX, Plan, fitting_schedule
+from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.system_table import BUILT_IN

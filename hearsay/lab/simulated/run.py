@@ -7,12 +7,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from msgspec import structs
+from msgspec import ValidationError, convert, structs
 
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.coverage import visited_states
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.driver.planning import driver_of, node_names
+from hearsay.driver.planning import driver_of, fitting_schedule
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
@@ -23,14 +23,12 @@ from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
+from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.executor import SimulatedRun
-from hearsay.lab.simulated.promises import promises_of
 from hearsay.lab.simulated.traces import node_events
-from hearsay.nemesis.errors import NemesisError
-from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
-from hearsay.runs.record import Script
+from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
@@ -80,7 +78,7 @@ def read_plan(run: RunDirectory) -> Plan:
         BadInput: ``run.json`` or ``schedule.json`` is broken, or the run was a live one.
     """
     record = run.read_record()
-    if record.world is None:
+    if (world := world_of(run, record)) is None:
         raise BadInput(
             f"{run.path}: a live run cannot be repeated exactly; to run the same test again:"
             f" {record.command}"
@@ -88,23 +86,17 @@ def read_plan(run: RunDirectory) -> Plan:
     return Plan(
         options=record.options,
         schedule=fitting_schedule(run, record.options),
-        world=record.world,
+        world=world,
         script=record.script,
     )
 
 
-def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
-    """Read the fault schedule of ``run``, and check that it fits the cluster of ``options``.
-
-    Raises:
-        BadInput: ``schedule.json`` is broken, or does not fit the cluster.
-    """
-    schedule = run.read_schedule()
+def world_of(run: RunDirectory, record: RunRecord) -> WorldOptions | None:
+    """Return the world of a stored run, ``None`` if it was live; raise ``BadInput`` if broken."""
     try:
-        check_fits(schedule, node_names(options))
-    except NemesisError as error:
-        raise BadInput(f"{run.schedule}: {error}") from error
-    return schedule
+        return convert(record.world, WorldOptions, str_keys=True) if record.is_simulated else None
+    except ValidationError as error:
+        raise BadInput(f"{run.record}: world: {error}") from error
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,14 +135,10 @@ class Simulated:
 
     def _checks(self, budget: Budget) -> dict[str, Callable[[], Verdict]]:
         plan = self.plan
-        return checks_of(
-            checkers_of(plan.options),
-            self.events,
-            self.history(),
-            self.traces,
-            budget,
-            promises=promises_of(plan.world),
+        general = checks_of(
+            checkers_of(plan.options), self.events, self.history(), self.traces, budget
         )
+        return general | checks_of_traces(self.events, self.traces, plan.world, budget)
 
     def verdict(self, budget: Budget) -> Verdict:
         return combine(self.verdicts(budget).values())

@@ -121,6 +121,10 @@ class System(abc.ABC):
         failpoints: The faults that your nodes inject into themselves, through ``impose`` and
             ``lift``: any of "clock", "disk" (full, slow, read-only, a failing sync), "power" and
             "crash".  They replace Hearsay's own means, which rely on LD_PRELOAD and cover less.
+        interleaves_transactions: False if transactions are executed one at a time.  Otherwise
+            clients send them in bursts, to make them conflict.
+        inspector: The name of your ``Inspector``, which checks and explains a run by the files of
+            its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
         default_workload, default_nodes: The values that a run uses unless it names ``--workload``
             or ``--nodes``; ``None`` stands for Hearsay's own default.
     """
@@ -136,6 +140,7 @@ class System(abc.ABC):
     failpoints: Sequence[str] = ()
     grace_ms: int = 0
     interleaves_transactions: bool = True
+    inspector: str = ""
     default_workload: str | None = None
     default_nodes: int | None = None
 

@@ -17,11 +17,11 @@ from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEve
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, replace_fields
-from hearsay.judging.diagnosis import Diagnosis
+from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.stalls import MATCH
-from hearsay.lab.diagnosis.traced import Found
+from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.diagnosis.wrong_copies import COMPARE
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
@@ -49,7 +49,7 @@ LEADER: list[NodeEvent] = [
 
 
 def diagnosis(follower: list[NodeEvent]) -> str:
-    return Diagnosis(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ).of(STALE).said
+    return TraceDiagnoser(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ).of(STALE).said
 
 
 def test_a_follower_that_lagged_behind_is_named_with_the_entry_that_it_missed() -> None:
@@ -67,7 +67,7 @@ def test_a_deposed_leader_is_called_so() -> None:
     traces: dict[str, list[NodeEvent]] = {"n0": [*LEADER, elected], "n1": [led]}
     assert (
         "n1, the deposed leader of term 1"
-        in Diagnosis(HISTORY, traces, WRITES, READ).of(STALE).said
+        in TraceDiagnoser(HISTORY, traces, WRITES, READ).of(STALE).said
     )
 
 
@@ -87,12 +87,12 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     step = Dependency(earlier=1, later=2, kind="rw", key="x", why="e")
     around = replace(STALE, cycle=(step,))
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1), applied(35, 2)]}
-    assert Diagnosis(HISTORY, traces, WRITES, READ).of(around) == Found(
+    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).of(around) == Diagnosis(
         "n0 answered process 0's write of 1; n0 answered process 0's write of 2; n1 answered "
         "process 1's read of 1"
     )
     by_n0 = replace(around, evidence=(0, 1))
-    assert Diagnosis(HISTORY, traces, WRITES, READ).of(by_n0) == Found(
+    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).of(by_n0) == Diagnosis(
         "n0 answered all of these operations",
         ("n0",),
     )
@@ -100,12 +100,12 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
 
 def test_a_node_without_a_trace_is_not_accused() -> None:
     said = "process 1's read of 1 was answered by n1"
-    assert Diagnosis(HISTORY, {"n0": LEADER}, WRITES, READ).of(STALE).said == said
+    assert TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).of(STALE).said == said
 
 
 def test_without_a_client_log_nobody_is_accused() -> None:
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1)]}
-    assert Diagnosis(HISTORY, traces, WRITES, {}).of(STALE).said == ""
+    assert TraceDiagnoser(HISTORY, traces, WRITES, {}).of(STALE).said == ""
 
 
 def test_a_lost_write_is_named_with_the_entry_that_took_its_place() -> None:
@@ -126,7 +126,9 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
         Attempt(client="p0", node="n0", departed=12, returned=13, answer="does not lead"),
     ]
     traces: dict[str, list[NodeEvent]] = {"n0": [], "n1": [led], "n2": []}
-    verdict = Diagnosis(history, traces, {}, {0: sent}).added_to(check(history, CasRegister()))
+    verdict = add_diagnoses(
+        check(history, CasRegister()), TraceDiagnoser(history, traces, {}, {0: sent}).of
+    )
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert anomaly.evidence == (0, 1)
@@ -142,18 +144,18 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
         Attempt(client="p0", node=node, departed=at, returned=at + 4, answer=answer)
         for node, at, answer in [("n0", 1, "unavailable"), ("n1", 5, "answered")]
     )
-    found = Diagnosis(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
+    found = TraceDiagnoser(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
     assert found.of(verdict.anomalies[0]).said == (
         "process 0's addition of 1 took effect more than once: its client sent it 2 times, first to"
         " n0 and last to n1"
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
-    found = Diagnosis(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
+    found = TraceDiagnoser(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
     said, nodes, at, _ = found.of(verdict.anomalies[0])
     assert said.startswith("n0 executed process 0's addition of 1 as entry 1, and again as entry 2")
     assert (nodes, at) == (("n0",), 28)
     renamed = Answered(at=3, index=1, term=1, client="somebody", sequence=1)
-    found = Diagnosis(history, {"n0": [], "n1": [renamed]}, {}, {0: [lost, answered], **READ})
+    found = TraceDiagnoser(history, {"n0": [], "n1": [renamed]}, {}, {0: [lost, answered], **READ})
     assert found.of(verdict.anomalies[0])[1:3] == (("n0",), lost.departed)
 
 
@@ -161,9 +163,9 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
     stuck = Anomaly(
         kind="never settles", source="s", evidence=(), explanation="e", at=90, nodes=("n0",)
     )
-    found = Diagnosis(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
+    found = TraceDiagnoser(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
     for first, at in [(stuck, 0), (STALE, 90)]:
-        verdict = found.added_to(Invalid((stuck,)), first)
+        verdict = add_diagnoses(Invalid((stuck,)), found.of, first)
         assert isinstance(verdict, Invalid)
         (anomaly,) = verdict.anomalies
         assert "nobody stood for election" in anomaly.diagnosis
@@ -205,14 +207,14 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         evidence="",
         effect=True,
     )
-    said = Diagnosis(History.of(ops, [fault]), {}, {}, {}).of(STALE).said
+    said = diagnose_by_faults(History.of(ops, [fault]), STALE).said
     assert said == (
         why
         and f"n0 answered process 0's write of 2 {why} ({kind}, event {began} to event {ended}),"
         " and n1 answered process 1's read of 1"
     )
     vain = replace(fault, effect=False)
-    assert not Diagnosis(History.of(ops, [vain]), {}, {}, {}).of(STALE).said
+    assert not diagnose_by_faults(History.of(ops, [vain]), STALE).said
 
 
 @pytest.mark.parametrize(
@@ -235,8 +237,8 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
     fault = FaultWindow(
         kind="isolate", nodes=("n0",), detail=cuts, began=Nanos(15), ended=Nanos(38), evidence=""
     )
-    found = Diagnosis(replace(history, faults=(fault,)), {}, {}, {})
-    said = found.of(replace(STALE, evidence=(0, 1, 3))).said
+    history = replace(history, faults=(fault,))
+    said = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).said
     assert "the link between n0 and n1 was cut" in said
     assert said.endswith("n0 accepted 1 write and n1 accepted 1: a split brain") == is_split
 

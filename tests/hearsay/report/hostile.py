@@ -11,7 +11,7 @@ from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
-from hearsay.lab.diagnosis.derived_messages import Arrow, Messages
+from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from tests.ops import op_of
 

@@ -32,7 +32,7 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, replace_fields
-from hearsay.lab.diagnosis.derived_messages import NO_MESSAGES, Arrow, Messages
+from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.system_under_test.names import MS, SECOND
 from tests.checker.verdicts import valid

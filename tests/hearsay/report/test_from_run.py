@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import errno
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.judging.analysis import Analysis, analyze
+from hearsay.lab.diagnosis import inspector
+from hearsay.lab.diagnosis.inspector import CAPTURED
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.report import from_run
-from hearsay.report.from_run import CAPTURED, communication, store_verdict
+from hearsay.report.from_run import messages_of, store_verdict
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.stored import store_run
@@ -30,9 +33,8 @@ def stored(tmp_path_factory: pytest.TempPathFactory) -> tuple[RunStore, RunDirec
 def test_a_simulated_run_is_asked_again_for_its_messages(
     stored: tuple[RunStore, RunDirectory, Analysis],
 ) -> None:
-    _, run, analysis = stored
-    talk = communication(run, analysis)
-    messages, routes = talk.messages, talk.routes
+    analysis = analyze(stored[1], Budget())
+    messages, routes = messages_of(analysis), analysis.inspector.routes()
     assert messages.remark.startswith(CAPTURED)
     assert "gossip" in {arrow.kind for arrow in messages.arrows}, "which traces do not tell"
     assert any("answered" in trail for trail in routes.values())
@@ -41,11 +43,10 @@ def test_a_simulated_run_is_asked_again_for_its_messages(
 def test_where_other_code_simulated_it_traces_tell_what_they_can(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    _, run, analysis = stored
+    analysis = analyze(stored[1], Budget())
     other = draw_plan(12, {"workload": "register", "nodes": 3, "time_s": 6.0})
-    monkeypatch.setattr(from_run, "read_plan", lambda _: other)
-    talk = communication(run, analysis)
-    messages, routes = talk.messages, talk.routes
+    monkeypatch.setattr(inspector, "read_plan", lambda _: other)
+    messages, routes = messages_of(analysis), analysis.inspector.routes()
     assert messages.remark.startswith("Nodes do not record messages")
     assert {"client", "entries"} <= {arrow.kind for arrow in messages.arrows}
     assert "gossip" not in {arrow.kind for arrow in messages.arrows}
@@ -55,11 +56,10 @@ def test_where_other_code_simulated_it_traces_tell_what_they_can(
 def test_a_report_without_messages_is_a_report(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refuse(*_: object) -> None:
-        raise RuntimeError("nobody listens today")
-
     store, run, analysis = stored
-    monkeypatch.setattr(from_run, "capture", refuse)
+    monkeypatch.setattr(
+        inspector, "capture", Mock(side_effect=RuntimeError("nobody listens today"))
+    )
     assert store_verdict(store, run, analysis).report == str(run.report)
     assert "nobody listens today" in run.report.read_text(encoding="utf-8")
 

@@ -19,8 +19,9 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteTold,
 )
+from hearsay.judging.diagnosis import NOTHING
 from hearsay.lab.diagnosis import stalls, wrong_copies
-from hearsay.lab.diagnosis.traced import NOTHING, Traced
+from hearsay.lab.diagnosis.traced import Traced
 
 ALL = ("n0", "n1", "n2")
 

@@ -15,15 +15,10 @@ from hearsay.histories.cluster.trace import (
     VoteTold,
 )
 from hearsay.histories.history import History
+from hearsay.judging import messages
+from hearsay.judging.messages import CLIENTS, Arrow, nearest
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis import derived_messages as messages
-from hearsay.lab.diagnosis.derived_messages import (
-    CLIENTS,
-    Arrow,
-    derive_messages,
-    derived_messages,
-    nearest,
-)
+from hearsay.lab.diagnosis.derived_messages import derive_messages, derived_messages
 from tests.ops import op_of
 
 

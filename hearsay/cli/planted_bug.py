@@ -8,13 +8,13 @@ from hearsay.checker.verdict import Valid, Verdict
 from hearsay.exit_codes import ExitCode
 from hearsay.report.text import COLOURS
 from hearsay.runs.verdict_file import word
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_table import BUILT_IN, bugs_of
 
 
 def list_bugs(console: Console) -> ExitCode:
     """Print the name of each bug, and what it does."""
-    for name, mutant in CATALOGUE.items():
-        console.print(f"{name:20} {mutant.summary}")
+    for name, bug in bugs_of(BUILT_IN).items():
+        console.print(f"{name:20} {bug.summary}")
     return ExitCode.VALID
 
 
@@ -34,10 +34,5 @@ def unseen(bug: str, where: str = "this run") -> str:
 
     ``where`` names the runs that missed it, such as "any of these runs".
     """
-    mutant = CATALOGUE[bug]
-    needs = mutant.docstring_part("Needs") or ", ".join(need.value for need in mutant.needs)
-    nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""
-    return (
-        f"The planted bug {bug} was not detected in {where}. It needs {needs or 'luck'}{nodes};"
-        f" 'hearsay zoo {bug}' makes runs until the bug is caught."
-    )
+    needs = bugs_of(BUILT_IN)[bug].needs
+    return f"The planted bug {bug} was not detected in {where}. It needs {needs}."

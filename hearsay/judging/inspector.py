@@ -1,0 +1,134 @@
+"""Let a system add to the verdict and the report of a run what only its own files show."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any, Final, TypeVar
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
+from hearsay.judging.messages import NO_MESSAGES, Messages
+from hearsay.loading import load
+from hearsay.mistakes import blaming, mistake_in, watched
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory
+from hearsay.system_table import SYSTEMS
+
+Answer = TypeVar("Answer")
+
+ANSWER_MAX_S: Final = 120.0
+
+
+class Inspector:
+    """Reads the files that the nodes of a run left behind, to check them and to explain failures.
+
+    Inherit from it, override what you need, and name your class in ``System.inspector``::
+
+        class Logs(Inspector):
+            def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+                for node in anomaly.nodes:
+                    if "recovering" in (self.directory / "nodes" / node / "server.log").read_text():
+                        return Diagnosis(f"{node} served while it recovered", (node,))
+                return super().diagnose(anomaly)
+
+        class Store(System):
+            inspector = "store.py:Logs"
+
+    Hearsay makes one whenever it judges a run, also later and without the ``System``.  A method
+    that raises, hangs or returns something else ends the command with exit code 2.  All times are
+    nanoseconds on the clock of the history.
+
+    Attributes:
+        directory: The directory of the run; ``nodes/n0`` in it is that of the first node.  Of a run
+            that did not fail, only the files ``*.log`` are kept after its first verdict.
+        record: Its ``run.json``: ``record.options.nodes``, ``record.options.settings`` ...
+        events: Its journal.
+        history: The operations and faults in that journal.
+    """
+
+    def __init__(
+        self, directory: Path, record: RunRecord, events: Sequence[Event], history: History
+    ) -> None:
+        self.directory: Final = directory
+        self.record: Final = record
+        self.events: Final = events
+        self.history: Final = history
+
+    def check(self, budget: Budget) -> Mapping[str, Verdict]:
+        """Return further verdicts by name, which become part of the run's verdict.
+
+        For example ``{"checksums": Invalid((anomaly,))}``, or ``{}`` if there is nothing to report.
+        """
+        del budget
+        return {}
+
+    def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+        """Return the cause of ``anomaly``; by default, the fault that came between its answers."""
+        return diagnose_by_faults(self.history, anomaly)
+
+    def warnings(self) -> Sequence[str]:
+        """Return remarks that are printed with the verdict, such as "n1 wrote no log"."""
+        return ()
+
+    def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
+        """Return the steps of each node of a Raft cluster, from which roles and logs are drawn."""
+        return {}
+
+    def messages(self, moments: Sequence[int]) -> Messages:
+        """Return the messages for the report's space-time diagram: those sent near ``moments``.
+
+        It is asked before ``routes`` and ``diagnose``, which may use what it has found out.
+        """
+        del moments
+        return NO_MESSAGES
+
+    def routes(self) -> Mapping[int, str]:
+        """Return, by the index of an operation, a text that says which nodes handled it."""
+        return {op.index: f"asked {op.node}" for op in self.history.ops if op.node}
+
+
+def inspect_run(
+    run: RunDirectory, record: RunRecord, events: Sequence[Event], history: History
+) -> Inspector:
+    """Return the inspector of a stored run; raise ``BadInput`` if a user's cannot be loaded."""
+    return ask(inspector_class(record.options), run.path, record, events, history, kind=Inspector)
+
+
+def inspector_class(options: RunOptions) -> type[Inspector]:
+    """Return the inspector of the system that a run tested, without loading that system.
+
+    Raises:
+        BadInput: The user's class cannot be loaded.
+    """
+    # Simulated and older runs do not name theirs, so the table answers for Hearsay's own systems.
+    if (entry := SYSTEMS.get(options.system)) is not None:
+        return resolve_name(entry.inspector) if entry.inspector else Inspector
+    if not options.inspector:
+        return Inspector
+    found = load(options.inspector, type, "System.inspector")
+    if not issubclass(found, Inspector):
+        raise BadInput(f"System.inspector: {options.inspector} does not inherit from Inspector")
+    return found
+
+
+def ask(method: Callable[..., Answer], *arguments: object, kind: Any, each: Any = object) -> Answer:
+    """Call a method of an inspector, which must return a ``kind`` whose values are ``each``.
+
+    Raises:
+        UserCodeFailed: The method is a user's, and raises, hangs or returns something else.
+    """
+    what = method.__qualname__
+    with blaming(what, method):
+        answer = watched(lambda: method(*arguments), what, ANSWER_MAX_S)
+    values = answer.values() if isinstance(answer, Mapping) else ()
+    if not isinstance(answer, kind) or not all(isinstance(value, each) for value in values):
+        raise mistake_in(method, f"{what} returned {answer!r:.80}; see help(hearsay.Inspector)")
+    return answer

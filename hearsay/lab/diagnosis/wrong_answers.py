@@ -1,0 +1,320 @@
+"""Find the cause of a wrong answer of the built-in cluster, as far as its traces prove it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from hearsay.checker.linearizability.explanation.elements import REPEATED
+from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.call import Append, Failed, Ok
+from hearsay.histories.cluster.trace import (
+    Answered,
+    Appended,
+    Applied,
+    Booted,
+    NodeEvent,
+    RoleChanged,
+    SnapshotInstalled,
+)
+from hearsay.histories.history import History
+from hearsay.histories.notation import clock_for
+from hearsay.histories.op import Op, precedes
+from hearsay.histories.quantities import how_often
+from hearsay.judging.diagnosis import NOTHING, Diagnosis, culprit_of, diagnose_by_faults, name_of
+from hearsay.judging.faults_around import faults_of
+from hearsay.lab.cluster.client_log import Attempt
+from hearsay.lab.diagnosis.surroundings import Surroundings
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    """The log entry of an acknowledged write, and the ``node`` that acknowledged it."""
+
+    op: Op
+    node: str
+    index: int
+    term: int
+
+
+@dataclass(frozen=True, slots=True)
+class _State:
+    """A node's state when a request was sent to it: its last applied index, and its role in words.
+
+    ``role`` is "" if the node restarted or changed its role before it answered.
+    """
+
+    applied: int
+    role: str
+
+    @property
+    def may_lead(self) -> bool:
+        return not self.role.startswith("a ")
+
+
+class TraceDiagnoser:
+    """Explains the anomalies of one run.
+
+    Args:
+        history: The operations, and the faults that took effect.
+        traces: The events of every node; their times are on the clock of the history.
+        writes: The index in ``history`` of each write request, by client and sequence number.
+        attempts: The requests that clients sent for each operation, in order of time.
+    """
+
+    def __init__(
+        self,
+        history: History,
+        traces: Mapping[str, Sequence[NodeEvent]],
+        writes: Mapping[tuple[str, int], int],
+        attempts: Mapping[int, Sequence[Attempt]],
+    ) -> None:
+        self._history = history
+        self._traces = traces
+        self._attempts = attempts
+        self._around = Surroundings(history.suffered, traces)
+        self._entries: dict[int, _Entry] = {}
+        self._applied: dict[int, dict[int, str]] = {}
+        self._results: dict[tuple[int, int], dict[int, str]] = {}
+        for node in sorted(traces):
+            for event in traces[node]:
+                if isinstance(event, Applied):
+                    self._applied.setdefault(event.index, {}).setdefault(event.term, node)
+                    results = self._results.setdefault((event.index, event.term), {})
+                    results.setdefault(event.result_digest, node)
+                elif isinstance(event, Answered):
+                    index = writes.get((event.client, event.sequence))
+                    if index is not None:
+                        entry = _Entry(history.op(index), node, event.index, event.term)
+                        self._entries.setdefault(index, entry)
+
+    def of(self, anomaly: Anomaly) -> Diagnosis:
+        """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
+        if not anomaly.evidence:
+            return self._around.explain(anomaly)
+        count = len(self._history.ops)
+        ops = [self._history.op(index) for index in anomaly.evidence if index < count]
+        acts = Acts(clock_for(ops))
+        if (found := self._refused(ops, acts)) is not NOTHING:
+            return found
+        if not self._traces:
+            return diagnose_by_faults(self._history, anomaly)
+        answered = [op for op in ops if isinstance(op.outcome, Ok)]
+        if (culprit := culprit_of(anomaly, answered)) is None:
+            return NOTHING
+        entries = [self._entries[op.index] for op in ops if op.index in self._entries]
+        entries.sort(key=lambda entry: entry.index, reverse=True)
+        for entry in entries:
+            if (found := self._lost(entry, acts)) is not NOTHING:
+                return found
+        if anomaly.cycle:  # No single answer is wrong.
+            return self._together(answered, acts)
+        if (found := self._executed_again(anomaly, entries, acts)) is not NOTHING:
+            return found
+        if (found := self._renamed(anomaly, ops, acts)) is not NOTHING:
+            return found
+        before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
+        return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
+
+    def _refused(self, ops: Sequence[Op], acts: Acts) -> Diagnosis:
+        """Name the nodes that reported a failure for an operation that took effect anyway.
+
+        Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
+        The client may have sent that write to several nodes. Blame those that may have been leader
+        at the time, since only a leader executes writes. If none was, blame all that answered.
+        """
+        for op in ops:
+            answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
+            if not isinstance(op.outcome, Failed) or not answers:
+                continue
+            states = [(each, self._state_of(each)) for each in answers]
+            led = [each for each, state in states if state is None or state.may_lead]
+            blamed = led or answers
+            refusals = " and ".join(
+                f"{each.node} had reported that it failed"
+                if each.answer == "answered"
+                else f'{each.node} had answered "{each.answer}"'
+                for each in blamed
+            )
+            return Diagnosis(
+                f"{name_of(op, acts)} took effect, although {refusals}",
+                tuple(dict.fromkeys(each.node for each in blamed)),
+                blamed[-1].returned,
+            )
+        return NOTHING
+
+    def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Diagnosis:
+        """Say which node gave the impossible answer in operation ``culprit``, and in what state.
+
+        Args:
+            before: The log entry of a write that the answer should have reflected, if known.
+            acts: Describes operations in words.
+            repeated: Text with which the diagnosis begins, or "". It says that an append took
+                effect more than once because its client sent it again.
+        """
+        asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
+        node = self._answerer(culprit)
+        if not node:
+            return Diagnosis(repeated)
+        said = f"{name_of(culprit, acts)} was answered by {node}"
+        if asked is not None and asked.node == node and (state := self._state_of(asked)):
+            said += f", {state.role}" if state.role else ""
+            # An operation with its own entry went through the log, so lag cannot explain it.
+            if own is None and before is not None and state.applied < before.index:
+                missed = f"{acts.attempt(before.op)} (entry {before.index})"
+                said += f", which had not applied {missed} when asked"
+        around = faults_of(
+            self._history.suffered, node, culprit.completed if asked is None else asked.departed
+        )
+        sentences = (repeated, said, self._unlike(own), around)
+        return Diagnosis("; ".join(filter(None, sentences)), (node,))
+
+    def _answerer(self, op: Op) -> str:
+        """Return the node that answered ``op``; "" if that is unknown."""
+        if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
+            return own.node
+        asked = self._answer_to(op)
+        return "" if asked is None else asked.node
+
+    def _together(self, answered: Sequence[Op], acts: Acts) -> Diagnosis:
+        """Say which node answered each operation of a dependency cycle.
+
+        No single answer in a cycle is wrong, so a node is blamed only if it gave all of them.
+        Return ``NOTHING`` if it is unknown who answered one of the operations.
+        """
+        nodes = [self._answerer(op) for op in answered]
+        if not all(nodes):
+            return NOTHING
+        if len(set(nodes)) == 1:
+            return Diagnosis(f"{nodes[0]} answered all of these operations", (nodes[0],))
+        pairs = zip(answered, nodes, strict=True)
+        return Diagnosis("; ".join(f"{node} answered {name_of(op, acts)}" for op, node in pairs))
+
+    def _unlike(self, entry: _Entry | None) -> str:
+        """Name the nodes that got different results from applying ``entry``; "" if none did."""
+        found = {} if entry is None else self._results.get((entry.index, entry.term), {})
+        if entry is None or len(found) < 2:
+            return ""
+        return (
+            f"applying entry {entry.index} gave different results on {' and '.join(found.values())}"
+        )
+
+    def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Diagnosis:
+        """Explain a duplicate list element, if a node applied the same append twice.
+
+        Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
+        """
+        added = [entry for entry in entries if isinstance(entry.op.call, Append)]
+        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
+            return NOTHING
+        entry, trace = added[0], self._traces[added[0].node]
+        # Copies of one request have the same digest, wherever they stand in the log.
+        digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
+        own = digests.get((entry.index, entry.term))
+        copies: dict[int, int] = {}
+        for event in trace:
+            if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
+                copies.setdefault(event.index, event.at)
+        if len(copies) < 2:
+            return NOTHING
+        first, second, *_ = copies
+        return Diagnosis(
+            f"{entry.node} executed {name_of(entry.op, acts)} as entry {first}, and again as entry"
+            f" {second}: it did not notice that the request was repeated",
+            (entry.node,),
+            None if entry.node in self._around.shifted else copies[second],
+        )
+
+    def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Diagnosis:
+        """Explain a duplicate list element, if a node forwarded the append with a wrong client ID.
+
+        Retries are recognized by client ID, so the client's retry is then executed a second time.
+        Return ``NOTHING`` if the traces do not show this.
+        """
+        added = [op for op in ops if isinstance(op.call, Append)]
+        if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
+            return NOTHING
+        clients = {each.client for sent in self._attempts.values() for each in sent}
+        for asked, again in pairwise(self._attempts.get(added[0].index, ())):
+            for node in sorted(self._traces.keys() - {asked.node}):
+                for event in self._traces[node]:
+                    if (
+                        isinstance(event, Answered)
+                        and event.client not in clients
+                        and asked.departed <= event.at <= again.departed
+                    ):
+                        return Diagnosis(
+                            f"{asked.node} forwarded {name_of(added[0], acts)} under the wrong"
+                            f' client name "{event.client}"; {node} executed it as entry'
+                            f" {event.index}, and so took the client's retry for a new request",
+                            (asked.node,),
+                            asked.departed,
+                            "a node keeps the client's name on a request that it forwards",
+                        )
+        return NOTHING
+
+    def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
+        """Explain a duplicate list element by a client's retry; "" if there was no retry."""
+        added = [op for op in ops if isinstance(op.call, Append)]
+        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
+            return ""
+        sent = self._attempts.get(added[0].index, ())
+        if len(sent) < 2:
+            return ""
+        return (
+            f"{name_of(added[0], acts)} took effect more than once: its client sent it"
+            f" {how_often(len(sent))}, first to {sent[0].node} and last to {sent[-1].node}"
+        )
+
+    def _lost(self, entry: _Entry, acts: Acts) -> Diagnosis:
+        """Say that an acknowledged write was lost: a node applied another entry at its index.
+
+        Return ``NOTHING`` if the traces do not show this.
+        """
+        for term, node in self._applied.get(entry.index, {}).items():
+            if term != entry.term:
+                return Diagnosis(
+                    f"{acts.attempt(entry.op)} was lost: {entry.node} acknowledged it as entry"
+                    f" {entry.index} of term {entry.term}, but {node} applied another entry"
+                    f" at that index, of term {term}",
+                    tuple(dict.fromkeys((entry.node, node))),
+                )
+        return NOTHING
+
+    def _answer_to(self, op: Op) -> Attempt | None:
+        """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
+        last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
+        return None if last is None or last.answer != "answered" else last
+
+    def _state_of(self, asked: Attempt) -> _State | None:
+        """Return the state of a node when the request ``asked`` was sent to it, if known."""
+        if asked.returned is None or asked.node not in self._traces:
+            return None
+        if asked.node in self._around.shifted:
+            return None
+        applied, role, term = 0, "follower", 0
+        for event in self._traces[asked.node]:
+            if event.at > asked.returned:
+                break
+            if event.at > asked.departed:
+                if isinstance(event, Booted | RoleChanged):
+                    return _State(applied, "")
+                continue
+            match event:
+                case Booted(snapshot_index=index):
+                    applied, role = index, "follower"
+                case Applied(index=index) | SnapshotInstalled(index=index):
+                    applied = index
+                case RoleChanged(role=role, term=term):
+                    pass
+                case _:
+                    pass
+        if role != "leader":
+            return _State(applied, f"a {role.replace('_', '-')}")
+        newest = self._around.leader(asked.departed)
+        if newest is None or newest.term <= term:
+            return _State(applied, f"the leader of term {term}")
+        by_then = f"{newest.node} already led term {newest.term}"
+        return _State(applied, f"the deposed leader of term {term} ({by_then})")
