@@ -16,13 +16,13 @@ def check_answers(history: History) -> Verdict:
     Such a run shows nothing about those calls, however many others succeeded.  The verdict is also
     inconclusive if final reads were made but none was answered: it is unknown which data survived.
     """
-    called = Counter(type(op.call) for op in history.ops)
-    answered = {type(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
+    called = Counter(function_of(op.call) for op in history.ops)
+    answered = {function_of(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
     problems: list[str] = []
     for kind in called.keys() - answered:
-        calls = History(tuple(op for op in history.ops if type(op.call) is kind))
+        calls = History(tuple(op for op in history.ops if function_of(op.call) == kind))
         problems.append(
-            f"none of {called[kind]:,} calls of {function_of(calls.ops[0].call)!r} was answered;"
+            f"none of {called[kind]:,} calls of {kind!r} was answered;"
             f" most frequent reason: {reasons_of(calls)[0].text}"
         )
     last = History(

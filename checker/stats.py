@@ -8,7 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.histories.columns import FUNCTIONS, OUTCOMES, Columns, Int64s
+from hearsay.histories.columns import OUTCOMES, Columns, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, SECOND, Nanos
 
@@ -59,8 +59,7 @@ class Stats:
 
     Attributes:
         counts: The outcomes of all operations.
-        by_function: The counts for each name in ``hearsay.histories.columns.FUNCTIONS`` that
-            occurs.
+        by_function: The counts for each function that was called.
         latency: The latency of each function that was answered at least once.
         unavailable: The periods longer than ``UNAVAILABLE_AFTER`` in which operations were
             attempted and none was answered.
@@ -77,10 +76,8 @@ def stats(history: History) -> Stats:
     columns = history.columns()
     by_function: dict[str, Counts] = {}
     latency: dict[str, Latency] = {}
-    for number, name in enumerate(FUNCTIONS):
-        chosen = columns.f == number
-        if chosen.any():
-            by_function[name] = _counts(columns.outcome[chosen])
+    for name, chosen in columns.by_function().items():
+        by_function[name] = _counts(columns.outcome[chosen])
         answered = chosen & (columns.outcome == _OK)
         if answered.any():
             latency[name] = _latency(columns.completed[answered] - columns.invoked[answered])

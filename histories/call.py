@@ -52,7 +52,8 @@ class Call:
     is valid only if some answer shows something: it is not ``None``, ``False`` or empty.
 
     A field named ``key`` says which object the call is about: reports group by it, and a model with
-    ``independent_keys`` is checked key by key.
+    ``independent_keys`` is checked key by key.  If it is a text, your client gets it with
+    ``Node.prefix`` in front, like the key of a stock call.
     """
 
     __slots__ = ()
@@ -330,12 +331,22 @@ def function_of(call: Call | Micro) -> str:
     return call.f if isinstance(call, StoredCall) else function_name(type(call))
 
 
-@cache
 def function_name(kind: type[Call]) -> str:
     """Return the function of a class of calls: "list-names" for ``ListNames``."""
     if issubclass(kind, Struct):
         return str(kind.__struct_config__.tag)
-    return re.sub(r"(?<=[a-z\d])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "-", kind.__name__).lower()
+    return _hyphenate(kind.__name__)
+
+
+@cache
+def _hyphenate(name: str) -> str:
+    return re.sub(r"(?<=[a-z\d])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "-", name).lower()
+
+
+def key_of(call: Call) -> str:
+    """Return the key of any call as a text; a user's call may have any value there, or none."""
+    key = call.key
+    return key if isinstance(key, str) else repr(key)
 
 
 def fields_of(call: Any) -> Mapping[str, Any]:

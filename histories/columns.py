@@ -35,8 +35,11 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
+    function_of,
+    key_of,
     observes,
 )
+from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.op import Op
 from hearsay.histories.values import identity
 
@@ -75,7 +78,7 @@ class Columns:
         invoked: Nanoseconds, as in ``Op``.
         completed: Nanoseconds, ``FOREVER`` for an indeterminate operation.
         process: The logical process.
-        f: Index into ``FUNCTIONS``.
+        f: Index into ``functions``.
         outcome: Index into ``OUTCOMES``.
         key: Index into ``keys``.
         argument: Index into ``values`` of the call's first argument: the value written, installed,
@@ -86,9 +89,12 @@ class Columns:
         keys: All keys, in the order of first use.
         values: All values, in the order of first use.  Values of different types differ: 1 is not
             True.
+        functions: ``FUNCTIONS``, followed by those of users' calls.  One of these may have the
+            name of a stock call, but never its number.
 
     ``argument``, ``expected`` and ``result`` are ``NO_VALUE`` where there is none. For transfers
-    and transactions, which do not fit into these columns, all three are ``NO_VALUE``.
+    and transactions, which do not fit into these columns, all three are ``NO_VALUE``; for users'
+    calls the first two are.
     """
 
     index: Int64s
@@ -103,6 +109,7 @@ class Columns:
     result: Int32s
     keys: tuple[str, ...]
     values: tuple[Value, ...]
+    functions: tuple[str, ...] = FUNCTIONS
 
     def __post_init__(self) -> None:
         for column in (self.index, self.invoked, self.completed, self.process):
@@ -110,6 +117,14 @@ class Columns:
         for small in (self.key, self.argument, self.expected, self.result):
             small.flags.writeable = False
         self.f.flags.writeable = self.outcome.flags.writeable = False
+
+    def by_function(self) -> dict[str, Bools]:
+        """Return a mask of its rows, shape (n,), for each function that was called."""
+        masks: dict[str, Bools] = {}
+        for number in np.unique(self.f).tolist():
+            name = self.functions[number]
+            masks[name] = masks.get(name, False) | (self.f == number)
+        return masks
 
     def only(self, rows: Int64s) -> Columns:
         """Return a copy with only these ``rows``, which must be ascending.  Cost: O(n log n)."""
@@ -129,6 +144,7 @@ class Columns:
             result=renumbered[:, 2],
             keys=tuple(map(self.keys.__getitem__, keys)),
             values=tuple(map(self.values.__getitem__, values)),
+            functions=self.functions,
         )
 
 
@@ -161,6 +177,7 @@ def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
 def to_columns(ops: Sequence[Op]) -> Columns:
     """Convert operations to arrays with one row per operation.  Cost: O(n)."""
     keys: dict[str, int] = {}
+    users: dict[str, int] = {}
     values = _Interner()
     number = values.number
     count = len(ops)
@@ -168,8 +185,14 @@ def to_columns(ops: Sequence[Op]) -> Columns:
     f, outcome = bytearray(), bytearray()
     for op in ops:
         call, ended = op.call, op.outcome
-        key.append(keys.setdefault(call.key, len(keys)))
-        f.append(_NUMBER_OF_TYPE[type(call)])
+        name, function = call.key, _NUMBER_OF_TYPE.get(type(call))
+        if function is None:
+            name = key_of(call)
+            function = users.setdefault(function_of(call), len(FUNCTIONS) + len(users))
+            if function > 255:
+                raise MalformedHistory(f"op {op.index}: there are too many kinds of calls")
+        key.append(keys.setdefault(name, len(keys)))
+        f.append(function)
         outcome.append(outcome_number(ended))
         brought = arguments(call)
         argument.append(number(brought[0]) if brought else NO_VALUE)
@@ -190,6 +213,7 @@ def to_columns(ops: Sequence[Op]) -> Columns:
         result=small[3],
         keys=tuple(keys),
         values=tuple(values.values),
+        functions=(*FUNCTIONS, *users),
     )
 
 
@@ -263,7 +287,7 @@ def arguments(call: Call) -> tuple[Value, ...]:
         case Acquire() | Release():
             return call.owner, call.permits
         case _:
-            assert_never(call)
+            return ()
 
 
 class _Interner:

@@ -9,9 +9,9 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from hearsay.histories.call import (
     Call,
@@ -21,9 +21,10 @@ from hearsay.histories.call import (
     Outcome,
     Value,
     answers_with,
+    key_of,
     observes,
 )
-from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.errors import MalformedHistory, NotAValue
 from hearsay.histories.op import (
     FOREVER,
     Nanos,
@@ -32,7 +33,9 @@ from hearsay.histories.op import (
     first_of_each_function,
     replace_fields,
 )
+from hearsay.histories.table import to_frame
 from hearsay.histories.time_units import guess_unit, in_nanoseconds
+from hearsay.histories.values import freeze_call, freeze_outcome, identity
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns, Int64s
@@ -120,12 +123,14 @@ class History:
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:
         """Return the history of a whole run, after checking the invariants that ``Op`` lists.
 
+        Lists, sets and dicts in its calls and answers are frozen (see ``freeze``).
+
         Raises:
             MalformedHistory: An invariant is broken. For example, the indices are not 0, 1, 2 ...,
                 invocations are not in time order, a process has two calls open at once, or an
                 answer has the wrong number of values for its call.
         """
-        history = cls(tuple(ops), tuple(faults))
+        history = cls(tuple(map(_frozen, ops)), tuple(faults))
         _require_laws(history.ops)
         return history
 
@@ -153,10 +158,17 @@ class History:
         """Split the history by key, with keys in order of first use.  Each part has all faults."""
         if not isinstance(self.ops, tuple):
             return {key: replace(self, ops=ops) for key, ops in self.ops.by_key().items()}
-        parts: dict[str, list[Op]] = {}
+        parts: dict[Hashable, list[Op]] = {}
         for op in self.ops:
-            parts.setdefault(op.call.key, []).append(op)
-        return {key: replace(self, ops=tuple(ops)) for key, ops in parts.items()}
+            key = op.call.key
+            parts.setdefault(key if type(key) is str else identity(key), []).append(op)
+        named: dict[str, History] = {}
+        for key, ops in parts.items():
+            name = key_of(ops[0].call)
+            if name != key and name in parts:  # A user's keys 1 and "1" are two objects.
+                name += f" ({type(ops[0].call.key).__name__})"
+            named[name] = replace(self, ops=tuple(ops))
+        return named
 
     def first_of_each_function(self) -> tuple[Op, ...]:
         """Return the first operation of each kind: the first read, the first write, and so on.
@@ -192,6 +204,26 @@ class History:
             return self.ops.observations()
         return sum(observes(op.call, op.outcome) for op in self.ops)
 
+    def to_frame(self) -> Any:
+        """Return a ``pandas.DataFrame`` with one row for each operation.
+
+        ``history.to_frame().query("f == 'read' and outcome == 'ok'").value`` is what was read.
+        The columns:
+
+        - ``op`` (the index), ``process``, ``node``, ``f`` ("read", "rename") and ``key``.
+        - ``value``: what the call wrote, added or enqueued; for a transaction its steps.  A call
+          that brings no value has its answer here.
+        - ``outcome``: "ok", "fail" or "info".  ``result`` is the answer (a tuple if there are
+          several), and ``reason`` says why there is none.
+        - ``invoked_ns`` and ``completed_ns``, which is missing if the outcome is unknown.
+        - One for each further field of any call, such as ``expected``, or ``old`` and ``new`` of
+          your ``Rename``.  A field that has the name of a column above gets the prefix ``call_``.
+
+        Raises:
+            ImportError: pandas is not installed: ``pip install 'hearsay[pandas]'``.
+        """
+        return to_frame(self.ops)
+
     def columns(self) -> Columns:
         """Return the history as arrays, for kernels and statistics.  Cost: O(n) at each call."""
         if not isinstance(self.ops, tuple):
@@ -199,6 +231,16 @@ class History:
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         return to_columns(self.ops)
+
+
+def _frozen(op: Op) -> Op:
+    try:
+        call = freeze_call(op.call)
+        outcome = freeze_outcome(op.outcome) if isinstance(op.outcome, Ok) else op.outcome
+    except NotAValue as error:
+        raise MalformedHistory(f"op {op.index}: {error}", op=op.index) from error
+    is_same = call is op.call and outcome is op.outcome
+    return op if is_same else replace_fields(op, call=call, outcome=outcome)
 
 
 def _with_whole_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:

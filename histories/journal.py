@@ -7,17 +7,19 @@ killed, only the last line can be *torn*, that is, partly written.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
-from hearsay.histories.cluster.event import SCHEMA_VERSION, Event, Opened
+from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
+from hearsay.histories.json_values import convert, to_json
 from hearsay.histories.misfit import misfit_of
 
 LINE_BYTES_MAX: Final = 16 * 2**20
@@ -27,6 +29,7 @@ _QUOTED_MAX: Final = 60
 
 
 _ENCODER: Final = msgspec.json.Encoder()
+_EVENTS: Final[msgspec.json.Decoder[Event]] = msgspec.json.Decoder(Event)
 
 
 class JournalWriter:
@@ -123,7 +126,6 @@ def read_journal(path: Path) -> Journal:
         MalformedHistory: A complete line is not an event, the first line is not an ``Opened``
             event, or a newer version of Hearsay wrote the file. The error says where.
     """
-    decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
     file = str(path)
     events: list[Event] = []
     unused: list[str] = []
@@ -134,8 +136,9 @@ def read_journal(path: Path) -> Journal:
             break
         if number == 1:
             _require_schema(line, file)
-        events.append(_decoded(decoder, line, file, number))
-        unused += unused_fields(line, events[-1])
+        event, unknown = _decoded(_decode_event, line, file, number)
+        events.append(event)
+        unused += unknown
         if (number == 1) != isinstance(events[-1], Opened):
             raise MalformedHistory(
                 "the event 'opened' must be on the first line, and only there",
@@ -162,7 +165,7 @@ def _lost(written: object, kept: object) -> Iterator[str]:
             elif value not in (None, "", []):  # The encoder omits some fields that are empty.
                 yield name
     elif isinstance(written, list) and isinstance(kept, list):
-        for pair in zip(written, kept, strict=True):
+        for pair in zip(written, kept, strict=False):
             yield from _lost(*pair)
 
 
@@ -181,7 +184,7 @@ def read_trace(path: Path) -> Trace:
         if not line.endswith(b"\n"):
             torn = torn_line(number, line)
             break
-        events.append(_decoded(decoder, line, file, number))
+        events.append(_decoded(decoder.decode, line, file, number))
     return Trace(tuple(events), torn, file)
 
 
@@ -192,7 +195,31 @@ def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:
 
 def encode_event(event: Event | NodeEvent) -> bytes:
     """Return the line for ``event`` in a journal or trace, without its newline."""
+    if isinstance(event, Invoked):
+        if (call := to_json(event.call)) is not event.call:
+            event = replace(event, call=call)
+    elif isinstance(event, Completed) and (outcome := to_json(event.outcome)) is not event.outcome:
+        event = replace(event, outcome=outcome)
     return _ENCODER.encode(event)
+
+
+def decode_event(line: bytes) -> Event:
+    """Return the event in a line of a journal.  Raises msgspec.DecodeError."""
+    return _decode_event(line)[0]
+
+
+def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
+    """Return the event in ``line``, and the names of the fields that no event has."""
+    event: Event
+    try:
+        event = _EVENTS.decode(line)
+        kept = _ENCODER.encode(event)
+    except msgspec.ValidationError:  # Users' calls and nested values take the slow way.
+        event = convert(msgspec.json.decode(line), Event)
+        kept = encode_event(event)
+    if line.startswith(kept):
+        return event, ()
+    return event, _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
 
 
 def _lines(path: Path) -> Iterator[tuple[int, bytes]]:
@@ -215,10 +242,10 @@ EventType = TypeVar("EventType")
 
 
 def _decoded(
-    decoder: msgspec.json.Decoder[EventType], line: bytes, file: str, number: int
+    decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
 ) -> EventType:
     try:
-        return decoder.decode(line)
+        return decode(line)
     except msgspec.ValidationError as error:
         field, problem = misfit_of(error)
         place = ".".join(map(str, field)) or None

@@ -53,6 +53,9 @@ from hearsay.histories.call import (
     Value,
     Write,
     answers_with,
+    fields_of,
+    function_of,
+    key_of,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
@@ -71,20 +74,33 @@ up if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
+_WORD: Final = re.compile(r"(?!(?:nil|true|false|Infinity)$)[A-Za-z_/][\w./@+-]*", re.ASCII)
 
 
-def describe_value(value: Value) -> str:
-    """Return a value on one line: ``3``, ``true``, ``"text"``, ``nil``, ``[1, 2]``."""
-    if value is None:
-        return "nil"
-    if isinstance(value, tuple):
-        return "[" + ", ".join(describe_value(part) for part in value) + "]"
-    return json.dumps(value)
+def describe_value(value: object) -> str:
+    """Return a value on one line: ``3``, ``true``, ``"text"``, ``nil``, ``[1, 2]``, ``#{1, 2}``."""
+    match value:
+        case None:
+            return "nil"
+        case int() | str() | float():
+            return json.dumps(value)
+        case tuple() | list():
+            return "[" + ", ".join(map(describe_value, value)) + "]"
+        case frozenset() | set():
+            return "#{" + ", ".join(sorted(map(describe_value, value))) + "}"
+        case dict():
+            pairs = (f"{describe_value(k)}: {describe_value(v)}" for k, v in value.items())
+            return "{" + ", ".join(sorted(pairs)) + "}"
+        case _:
+            return repr(value)
 
 
 def describe_call(call: Call | Micro) -> str:
-    """Return a call as ``write k7 3``, ``cas k7 2 -> 5`` or ``txn { read x; append y 3 }``."""
-    f, key = call.__struct_config__.tag, describe_key(call.key)
+    """Return a call as ``write k7 3``, ``cas k7 2 -> 5`` or ``txn { read x; append y 3 }``.
+
+    A user's call is its function and the values of its fields: ``rename a b``.
+    """
+    f, key = function_of(call), describe_key(key_of(call))
     match call:
         case Read() | Dequeue() | GenerateId():
             return f"{f} {key}"
@@ -109,7 +125,13 @@ def describe_call(call: Call | Micro) -> str:
             store = f"{key} " if call.key else ""
             return f"{f} {store}{{ {'; '.join(describe_call(step) for step in micro)} }}"
         case _:
-            assert_never(call)
+            return " ".join([f, *map(_describe_field, fields_of(call).values())])
+
+
+def _describe_field(value: Value) -> str:
+    """Return a value; a text has no quotes unless it could be mistaken for something else."""
+    is_word = isinstance(value, str) and _WORD.fullmatch(value)
+    return str(value) if is_word else describe_value(value)
 
 
 def describe_key(key: str) -> str:

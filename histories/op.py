@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Iterable
 from typing import Any, Final, NewType
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.histories.call import Call, Ok, Outcome, Txn, functions_of
+from hearsay.histories.call import Call, Ok, Outcome, StoredCall, Txn, functions_of
 
 Nanos = NewType("Nanos", int)
 """Nanoseconds since the start of the run, on one monotonic clock."""
@@ -80,11 +80,13 @@ def first_of_each_function(ops: Iterable[Op]) -> tuple[Op, ...]:
     Transactions are grouped by the set of functions in their steps, such as {read, append}.
     """
     firsts: dict[tuple[str, ...], Op] = {}
-    shapes: set[Hashable] = set()
+    shapes: set[object] = set()
     for op in ops:
         call = op.call
         # Few different sequences of steps occur: ``functions_of`` is called once for each.
-        shape = tuple(map(type, call.micro)) if isinstance(call, Txn) else type(call)
+        shape: object = tuple(map(type, call.micro)) if isinstance(call, Txn) else type(call)
+        if isinstance(call, StoredCall):
+            shape = call.f
         if shape not in shapes:
             shapes.add(shape)
             firsts.setdefault(functions_of(call), op)

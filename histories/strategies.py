@@ -368,7 +368,7 @@ class SequentialObject:
             case Txn(micro=micro):
                 return Ok(tuple(value for step in micro for value in self._micro(step)))
             case _:
-                assert_never(call)
+                raise NotImplementedError(call)
 
     def _read(self) -> Value:
         match self._kind:

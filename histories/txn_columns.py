@@ -24,6 +24,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.json_values import to_json
 from hearsay.histories.op import Op
 from hearsay.histories.values import identity
 
@@ -39,6 +40,7 @@ INFO: Final = 2
 NO_VERSION: Final = -1
 
 _encode: Final = msgspec.json.Encoder().encode
+_encode_sorted: Final = msgspec.json.Encoder(order="sorted").encode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -312,7 +314,13 @@ def _spelled(elements: tuple[Value, ...]) -> bytes:
 
     The encoding tells 1, true and 1.0 apart, which Python does not.
     """
-    return _encode(elements)[:-1] + b"," if elements else b""
+    try:
+        spelled = _encode(elements)
+    except TypeError:  # A dict has a key that JSON lacks.
+        spelled = b""
+    if spelled.rfind(b"[") or b'"' in spelled:  # Equal sets and dicts may differ in their order.
+        spelled = _encode_sorted(to_json(elements))
+    return spelled[:-1] + b"," if elements else b""
 
 
 def _spans(begins: Int64s, counts: Int64s) -> Int32s:

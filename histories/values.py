@@ -6,15 +6,28 @@ broken.
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import math
 from collections.abc import Hashable, Mapping, Set
 from typing import Any, Final, NoReturn
 
-from hearsay.histories.call import Value
+from msgspec import Struct, structs
+
+from hearsay.histories.call import (
+    VALUE_FIELDS,
+    Call,
+    Ok,
+    StoredCall,
+    Txn,
+    Value,
+    fields_of,
+)
 from hearsay.histories.errors import NotAValue
 
 _ATOMS: Final = frozenset({int, str, bool, bytes, type(None)})
 _DEPTH_MAX: Final = 64
+_HOW: Final = "a call is an instance of a @dataclass(frozen=True) that inherits from hearsay.Call"
 
 
 class FrozenDict(dict[Value, Value]):
@@ -60,6 +73,63 @@ def freeze(value: object) -> Any:
     return _freeze(value, _DEPTH_MAX)
 
 
+def freeze_call(call: object) -> Call:
+    """Return ``call`` with the value of each field frozen (see ``freeze``).
+
+    Raises:
+        NotAValue: It is no call, or a field holds something that cannot be recorded.
+    """
+    if not isinstance(call, Call):
+        raise NotAValue(f"{call!r:.60} is not a call: {_HOW}")
+    is_stock = isinstance(call, Struct)
+    if isinstance(call, Txn):
+        steps: Any = tuple(map(freeze_call, call.micro))
+        return Txn(call.key, steps)
+    if isinstance(call, Struct) and _ATOMS.issuperset(map(type, structs.astuple(call))):
+        return call
+    if not is_stock and (problem := flaw_of(type(call))):
+        raise NotAValue(f"{type(call).__name__} {problem}: {_HOW}")
+    changed: dict[str, Value] = {}
+    for name, value in fields_of(call).items():
+        if is_stock and name not in VALUE_FIELDS:
+            continue
+        try:
+            frozen = freeze(value)
+        except NotAValue as error:
+            raise NotAValue(f"{type(call).__name__}.{name}: {error}") from error
+        if frozen is not value:
+            changed[name] = frozen
+    if not changed or isinstance(call, StoredCall):
+        return call
+    if isinstance(call, Struct):
+        return structs.replace(call, **changed)
+    return set_fields(copy.copy(call), changed)
+
+
+def freeze_outcome(outcome: Ok) -> Ok:
+    """Return ``outcome`` with its answers frozen.  Raises NotAValue."""
+    if not isinstance(outcome.values, tuple | list):
+        raise NotAValue(f"Ok takes a tuple of answers: write Ok(({outcome.values!r:.60},))")
+    values = freeze(outcome.values)
+    return outcome if values is outcome.values else Ok(values)
+
+
+def flaw_of(kind: type[Call]) -> str | None:
+    """Return what keeps ``kind`` from being a user's call, if anything."""
+    # A subclass inherits the mark of a dataclass, but its own fields need the decorator.
+    is_undecorated = "__dataclass_params__" not in vars(kind) and kind.__annotations__
+    if is_undecorated or not dataclasses.is_dataclass(kind):
+        return "is not a dataclass"
+    return None if kind.__dataclass_params__.frozen else "is not frozen"
+
+
+def set_fields(call: Call, fields: Mapping[str, Value]) -> Call:
+    """Overwrite fields of a user's call that nobody else holds yet, and return it."""
+    for name, value in fields.items():
+        object.__setattr__(call, name, value)
+    return call
+
+
 def _freeze(value: Any, depth: int) -> Any:
     if type(value) in _ATOMS:
         return value
@@ -103,6 +173,16 @@ def identity(value: object) -> Hashable:
     if isinstance(value, dict):
         return dict, frozenset(map(identity, value.items()))
     return type(value), value
+
+
+def value_of(identified: Any) -> Any:
+    """Return the value of which ``identified`` is the ``identity``."""
+    if len(identified) != 2 or not isinstance(identified[0], type):
+        return tuple(map(value_of, identified))
+    kind, inner = identified
+    if kind is frozenset:
+        return frozenset(map(value_of, inner))
+    return FrozenDict(map(value_of, inner)) if kind is dict else inner
 
 
 def same(left: Value, right: Value) -> bool:

@@ -12,7 +12,7 @@ from hearsay.checker.base import Checker, Model
 from hearsay.checker.functions import CheckerFunction
 from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.any import AnyCodec
+from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.workloads.generators.base import (
     Calls,
     EachWorker,
@@ -99,7 +99,7 @@ class Workload:
     first_read: Call | None = None
     acknowledged_min: int = 1
     concurrency_min: int = 1
-    codec: Codec = AnyCodec()
+    codec: Codec = UserCalls()
     """The way in which other tools, such as Jepsen, write this workload's calls."""
 
     def __init_subclass__(cls) -> None:

@@ -6,15 +6,15 @@ A dequeue returns the element that it took, or nothing when there was none.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.nondeterministic import Choice
 from hearsay.checker.models.store import describe_identity
-from hearsay.histories.call import Call, Dequeue, Enqueue, Ok, Scalar
+from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, value_of
 
 QueueState: TypeAlias = tuple[Hashable, ...]
 """The elements as (type, value) pairs, in the order in which they will come out."""
@@ -155,7 +155,9 @@ def _without(state: QueueState, element: Hashable) -> QueueState:
     return state[:at] + state[at + 1 :]
 
 
-def _rank(element: Hashable) -> tuple[str, Scalar]:
-    assert isinstance(element, tuple), "expected a (type, value) pair from identity()"
-    kind, value = element
-    return kind.__name__, value
+def _rank(element: Hashable) -> tuple[str, Any]:
+    value = value_of(element)
+    if isinstance(value, tuple):
+        return "tuple", tuple(_rank(identity(part)) for part in value)
+    is_unordered = isinstance(value, frozenset | dict)
+    return type(value).__name__, describe_identity(element) if is_unordered else value

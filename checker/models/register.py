@@ -9,7 +9,7 @@ from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import UNTOLD, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity, same
+from hearsay.histories.values import identity, same, value_of
 
 RegisterState: TypeAlias = tuple[type, Scalar]
 """The pair (type, value) that the register holds; the type distinguishes 1 from True."""
@@ -98,10 +98,10 @@ class CasRegister(Model[RegisterState]):
                 raise ForeignCall(self.name, call)
 
     def describe(self, state: RegisterState) -> str:
-        return describe_value(state[1])
+        return describe_value(value_of(state))
 
 
 def _held(state: RegisterState, verb: str, value: Value) -> Inconsistent:
     return Inconsistent(
-        f"the register held {describe_value(state[1])}, {verb} {describe_value(value)}"
+        f"the register held {describe_value(value_of(state))}, {verb} {describe_value(value)}"
     )

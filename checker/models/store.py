@@ -9,7 +9,7 @@ from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import Append, Call, Ok, Poll, Read, Send, Txn, Write
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, value_of
 
 StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
 """Pairs of a key and its value, sorted by key.  Absent keys are left out.
@@ -119,7 +119,4 @@ def _is_list(value: Hashable) -> bool:
 
 def describe_identity(value: Hashable) -> str:
     """Describe as text the original value behind ``value``, a result of ``identity``."""
-    assert isinstance(value, tuple), "identities are tuples"
-    if _is_list(value):
-        return "[" + ", ".join(describe_identity(part) for part in value) + "]"
-    return describe_value(value[1])
+    return describe_value(value_of(value))

@@ -9,7 +9,7 @@ from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.call import Call, Ok, Put, Read
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, value_of
 
 VersionedState: TypeAlias = tuple[Hashable, int]
 """The pair (value tagged with its type, version); the version is 0 before the first put."""
@@ -62,8 +62,7 @@ class VersionedRegister(Model[VersionedState]):
 
     def describe(self, state: VersionedState) -> str:
         value, version = state
-        assert isinstance(value, tuple), "identities are tuples"
-        return f"{describe_value(value[1])}, version {version}" if version else "nothing"
+        return f"{describe_value(value_of(value))}, version {version}" if version else "nothing"
 
 
 def _seen(outcome: Ok) -> Hashable:

@@ -11,7 +11,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from hearsay.histories.call import Failed, Indeterminate, Ok
+from hearsay.histories.call import Failed, Indeterminate, Ok, key_of
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -83,7 +83,7 @@ def _operations(ops: Sequence[Op], end: int) -> Iterator[dict[str, Json]]:
         args: dict[str, Json] = {
             "op": op.index,
             "process": op.process,
-            "key": op.call.key,
+            "key": key_of(op.call),
             "answer": describe_outcome(op.call, op.outcome),
         }
         colour = _COLOURS[type(op.outcome)]

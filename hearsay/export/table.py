@@ -3,60 +3,30 @@
 from __future__ import annotations
 
 import csv
-from collections.abc import Iterator
+import json
 from pathlib import Path
-from typing import Final, TextIO
+from typing import Any, TextIO
 
 from hearsay.errors import BadInput
-from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
+from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import describe_call, describe_outcome
-from hearsay.histories.op import FOREVER
-
-OUTCOMES: Final = {Ok: "ok", Failed: "fail", Indeterminate: "info"}
-COLUMNS: Final = (
-    "op",
-    "process",
-    "f",
-    "key",
-    "call",
-    "outcome",
-    "answer",
-    "invoked_ns",
-    "completed_ns",
-)
-"""The names of the table's columns.
-
-``completed_ns`` is empty for indeterminate operations. ``call`` and ``answer`` are descriptions for
-people to read.
-"""
-
-
-def rows(history: History) -> Iterator[tuple[int | str | None, ...]]:
-    """Yield one row for each operation; its columns are ``COLUMNS``."""
-    for op in history.ops:
-        yield (
-            op.index,
-            op.process,
-            op.call.__struct_config__.tag,
-            op.call.key,
-            describe_call(op.call),
-            OUTCOMES[type(op.outcome)],
-            describe_outcome(op.call, op.outcome),
-            op.invoked,
-            None if op.completed == FOREVER else op.completed,
-        )
+from hearsay.histories.table import table_of, type_of
 
 
 def write_csv(history: History, file: TextIO) -> None:
     """Write the operations as CSV (RFC 4180), with the names of the columns in the first line."""
+    columns = _columns(history)
     writer = csv.writer(file)
-    writer.writerow(COLUMNS)
-    writer.writerows(rows(history))
+    writer.writerow(columns)
+    for row in zip(*columns.values(), strict=True):
+        writer.writerow(cell if isinstance(cell, str) else _as_text(cell) for cell in row)
 
 
 def write_parquet(history: History, path: Path) -> None:
     """Write the operations as a Parquet file with typed columns.
+
+    A column that holds collections, or values of several types, holds their JSON.
 
     Raises:
         BadInput: pyarrow is not installed.
@@ -68,15 +38,22 @@ def write_parquet(history: History, path: Path) -> None:
         raise BadInput(
             "--to parquet: needs pyarrow; install it: pip install 'hearsay[parquet]'"
         ) from error
-    types = {
-        **dict.fromkeys(COLUMNS, pyarrow.string()),
-        **dict.fromkeys(("op", "process", "invoked_ns", "completed_ns"), pyarrow.int64()),
+    types = {bool: "bool", int: "int64", float: "double", str: "string", bytes: "binary"}
+    arrays = {
+        name: pyarrow.array(cells if kind else list(map(_as_text, cells)), type=kind or "string")
+        for name, cells in _columns(history).items()
+        for kind in [types.get(type_of(name, cells))]
     }
-    columns = zip(*rows(history), strict=True) if history.ops else ((),) * len(COLUMNS)
-    table = pyarrow.table(
-        {
-            name: pyarrow.array(column, type=types[name])
-            for name, column in zip(COLUMNS, columns, strict=True)
-        }
-    )
-    parquet.write_table(table, path)
+    parquet.write_table(pyarrow.table(arrays), path)
+
+
+def _columns(history: History) -> dict[str, list[Any]]:
+    """Return the columns of ``History.to_frame``, and ``call`` and ``answer`` for people."""
+    return table_of(history.ops) | {
+        "call": [describe_call(op.call) for op in history.ops],
+        "answer": [describe_outcome(op.call, op.outcome) for op in history.ops],
+    }
+
+
+def _as_text(cell: object) -> str | None:
+    return None if cell is None else json.dumps(to_json(cell), ensure_ascii=False)

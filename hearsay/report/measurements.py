@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.stats import Counts, Latency, Stats
-from hearsay.histories.columns import FUNCTIONS, OUTCOMES, Columns, Int64s
+from hearsay.histories.columns import OUTCOMES, Columns, Int64s
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import Nanos
 from hearsay.system_under_test.names import SECOND
@@ -116,8 +116,8 @@ def series_by_function(columns: Columns, began: int, ended: int) -> dict[str, Se
     """Return a ``Series`` for each function that was called, all with the same time buckets."""
     width = bucket_width(ended - began, len(columns.index))
     return {
-        FUNCTIONS[f]: series_of(columns.only(np.flatnonzero(columns.f == f)), began, ended, width)
-        for f in np.unique(columns.f).tolist()
+        name: series_of(columns.only(np.flatnonzero(chosen)), began, ended, width)
+        for name, chosen in columns.by_function().items()
     }
 
 

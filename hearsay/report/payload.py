@@ -15,7 +15,7 @@ from hearsay.checker.anomalies import headline_of
 from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Call, Txn, function_of
+from hearsay.histories.call import Call, Txn, function_of, key_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_number
 from hearsay.histories.history import FaultWindow, History
@@ -198,7 +198,7 @@ def keys_of(call: Call) -> tuple[str, ...]:
     """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
     if isinstance(call, Txn):
         return tuple(dict.fromkeys(step.key for step in call.micro)) or (call.key,)
-    return (call.key,)
+    return (key_of(call),)
 
 
 def ops_payload(

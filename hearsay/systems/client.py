@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Mapping
-from decimal import Decimal
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Set
 from inspect import getattr_static
 from typing import Final, TypeAlias
-
-import msgspec
 
 from hearsay.histories.call import (
     Call,
@@ -18,8 +15,11 @@ from hearsay.histories.call import (
     Indeterminate,
     Ok,
     Outcome,
+    StockCall,
     answers_with,
+    fields_of,
 )
+from hearsay.histories.values import freeze_outcome
 from hearsay.mistakes import Raised, defined_at
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
@@ -32,8 +32,8 @@ CLOSE_MAX_S: Final = 2.0
 CONNECT_MAX_S: Final = 15.0
 """The time after which ``System.connect`` is given up.  It may outlast many calls' time-outs."""
 
-_NOT_TEXTS: Final = (bytes, bytearray, Decimal)
-"""Types that database drivers return, and that msgspec must not silently convert to strings."""
+_BOOL: Final = "a bool"
+_SET: Final = "a set"
 
 
 class GuardedClient:
@@ -121,9 +121,10 @@ class GuardedClient:
         assert self._client is not None
         self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
+        self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
         answer = await self._system.run(self._client.call, asked, thread=self._thread)
         try:
-            return _outcome_in(answer, call)
+            return _outcome_in(answer, call, self._system.oddities_sent)
         except TypeError as error:
             wrong = Raised(error, defined_at(self._client.call))
             self._system.blame(f"call(): {wrong}")
@@ -210,30 +211,64 @@ class RoutedClient:
             await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
-def _outcome_in(answer: object, call: Call) -> Outcome:
-    """Convert what the user's client returned to an outcome; raise ``TypeError`` if invalid."""
-    try:
-        # Encode and decode as the journal does: lists become tuples, and wrong types raise.
-        plain = msgspec.to_builtins(answer, builtin_types=_NOT_TEXTS)
-        outcome: Outcome = msgspec.convert(plain, Outcome)
-    except Exception as error:  # Whatever the client returned, it is not an outcome.
-        problem = f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...): {error}"
-        raise TypeError(problem) from error
-    if not isinstance(outcome, Ok):
-        return outcome
+def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
+    """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
+
+    ``sent`` has the ``_oddities`` of the values in all calls so far.
+    """
+    if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
+        return answer
+    if not isinstance(answer, Ok):
+        raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
+    outcome = freeze_outcome(answer)
     if not answers_with(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
-    if isinstance(call, CompareAndSet) and isinstance(outcome.values[0], bool):
+    if isinstance(call, GenerateId) or not isinstance(call, StockCall):
+        return outcome
+    if (
+        isinstance(call, CompareAndSet)
+        and isinstance(outcome.values[0], bool)
+        and _BOOL not in sent
+    ):
         raise TypeError(
             f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
             " there, or Failed(...) if nothing was replaced and the old value is unknown"
         )
-    for value in () if isinstance(call, GenerateId) else outcome.values:
-        for scalar in value if isinstance(value, tuple) else (value,):
-            is_text = isinstance(scalar, str) and scalar.isdecimal()
-            if is_text or (isinstance(scalar, float) and scalar.is_integer()):
-                # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
-                raise TypeError(
-                    f"{answer!r} contains {scalar!r}, which must be an int: use int({scalar!r})"
-                )
-    return outcome
+    values = tuple(
+        tuple(sorted(value, key=repr))
+        if isinstance(value, frozenset) and _SET not in sent
+        else value
+        for value in outcome.values
+    )
+    for oddity, part in _oddities(values):
+        # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
+        if oddity not in sent and oddity != _BOOL:
+            advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
+            raise TypeError(f"{answer!r} contains {oddity}, but no call has sent such{advice}")
+    return Ok(values)
+
+
+def _oddities(values: Iterable[object]) -> Iterator[tuple[str, object]]:
+    """Yield (description, part) for the parts of values that stock workloads never send."""
+    for value in values:
+        match value:
+            case bool():
+                yield _BOOL, value
+            case int() | None:
+                pass
+            case tuple():
+                yield from _oddities(value)
+            case Call():
+                yield from _oddities(fields_of(value).values())
+            case frozenset():
+                yield _SET, value
+            case dict():
+                yield "a dict", value
+            case bytes():
+                yield "bytes", value
+            case str() if value.isdecimal():
+                yield "a number as text", value
+            case float() if value.is_integer():
+                yield "a whole float", value
+            case _:
+                pass

@@ -42,6 +42,7 @@ class GuardedSystem:
         wrong: A description of the first bug found in the user's code; ``None`` until then.
         on_wrong: A callback that gets this description as soon as the bug is found.
         has_answered: True if any call of any client has ended with ``Ok``.
+        oddities_sent: The unusual kinds of values in calls so far, which answers may hold too.
     """
 
     def __init__(self, system: System) -> None:
@@ -49,6 +50,7 @@ class GuardedSystem:
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
+        self.oddities_sent: Final[set[str]] = set()
         self._first = FirstCalls()
         self._loop: UserLoop | None = None
         self._watch: asyncio.Task[None] | None = None

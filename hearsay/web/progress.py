@@ -25,6 +25,7 @@ from hearsay.histories.cluster.event import (
     Settled,
 )
 from hearsay.histories.cluster.trace import RoleChanged
+from hearsay.histories.journal import decode_event
 from hearsay.histories.op import SECOND
 from hearsay.report.wording import shorten
 from hearsay.runs.store import RunDirectory
@@ -97,7 +98,6 @@ class ProgressReader:
         self._run = run
         self._journal = _Growing(run.journal)
         self._traces: dict[Path, _Growing] = {}
-        self._decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
         self._time = self._ok = self._failed = self._unknown = 0
         self._elected = (0, "")
         self._faults: dict[int, str] = {}
@@ -110,7 +110,7 @@ class ProgressReader:
         judged = self._run.verdict.exists()
         for line in self._journal.fresh_lines():
             try:
-                self._saw(self._decoder.decode(line))
+                self._saw(decode_event(line))
             except msgspec.DecodeError:
                 continue
         self._look_for_leaders()

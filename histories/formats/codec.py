@@ -57,10 +57,12 @@ class Vocabulary:
     Attributes:
         functions: The names of the calls: "read", "txn" ...
         steps: The names of the steps that a transaction may contain.
+        fields: The unusual fields of entries that the codec itself reads, or names as left out.
     """
 
     functions: frozenset[str]
     steps: frozenset[str] = frozenset()
+    fields: frozenset[str] = frozenset()
 
     def knows(self, call: Call) -> bool:
         """Return whether this vocabulary has the function of ``call``, and those of its steps."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
@@ -39,6 +39,7 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         returned: True if ``value`` is what the call returned, as in Porcupine's files. In Jepsen's,
             a completion repeats the value of its invocation, and may fill it in or correct it.
         unused: The names of the record's fields that mean nothing to us.
+        record: The whole map, if it has ``unused`` fields: a user's call may have these.
     """
 
     number: int
@@ -52,3 +53,4 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     final: bool = False
     returned: bool = False
     unused: tuple[str, ...] = ()
+    record: Any = None

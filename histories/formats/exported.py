@@ -16,7 +16,7 @@ import zlib
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
@@ -29,9 +29,11 @@ from hearsay.histories.formats.jepsen import Jepsen, Strange
 from hearsay.histories.formats.jepsen_writer import NEMESIS, Line, lines_of
 from hearsay.histories.formats.syntax.edn import values
 from hearsay.histories.history import History
+from hearsay.histories.json_values import convert, to_json
 from hearsay.histories.op import Nanos, Op, ProcessId, replace_fields
 
-_Decoded = TypeVar("_Decoded")
+_Exact: Final = tuple[int, StockCall, Outcome]
+"""What the field ``:hearsay`` holds: a checksum of the entries, the call and its outcome."""
 
 _OURS: Final = "hearsay"
 EXPORT_BEGINS: Final = f"{{:f :{_OURS},"
@@ -64,7 +66,7 @@ def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Expo
         op = lines[answered.number].op
         if op is not None and not _is_read_as(op, suited, asked, answered):
             exchange = (_checksum(asked, answered), op.call, op.outcome)
-            exact[answered.number] = f", :{_OURS} {_quoted(exchange)}"
+            exact[answered.number] = f", :{_OURS} {_quoted(to_json(exchange))}"
     if events:
         lines = [replace(line, more=line.more + exact.get(at, "")) for at, line in enumerate(lines)]
         lines += map(_line_of, (e for e in events if not isinstance(e, Invoked | Completed)))
@@ -76,7 +78,7 @@ def opening_in(line: str) -> Opened | None:
     """Return the ``Opened`` event in the first line of an export; ``None`` if there is none."""
     try:
         (record,) = values(line)
-        return _decoded(record["value"], Opened, 0, "value")
+        return cast("Opened", _decoded(record["value"], Opened, 0, "value"))
     except (ValueError, KeyError, RecursionError, Strange):
         return None
 
@@ -90,16 +92,14 @@ def events_in(
         Strange, Unreadable: A record is malformed, or does not fit the form.
     """
     records = dict(maps)
-    entries = list(jepsen.entries(records.items()))
+    entries = list(jepsen.entries((at, _for_jepsen(each)) for at, each in records.items()))
     suited = codec.suited_to(entries)
     events: dict[int, Event] = {
-        entry.number: _decoded(entry.value, Event, entry.number, "value")  # type: ignore[arg-type]  # A union.
+        entry.number: _decoded(entry.value, Event, entry.number, "value")
         for entry in jepsen.nemesis
         if entry.f == _OURS
     }
-    left_out.update(
-        unknown_field(name).reason for e in entries for name in e.unused if name != _OURS
-    )
+    left_out.update(unknown_field(name).reason for entry in entries for name in entry.unused)
     op = 0
     for asked, answered in _calls(entries):
         record = None if answered is None else records[answered.number]
@@ -126,13 +126,17 @@ def events_in(
     return dict(sorted(events.items()))
 
 
+def _for_jepsen(record: Data) -> Data:
+    """Return a record without the field that only we read."""
+    return {k: v for k, v in record.items() if k != _OURS} if isinstance(record, dict) else record
+
+
 def _unlabelled(history: History) -> History:
     """Drop the name of the store from all transactions, if there is just one; it means nothing."""
     stores = {op.call.key for op in history.ops if isinstance(op.call, Txn | Transfer)}
-    others = {op.call.key for op in history.ops if not isinstance(op.call, Txn | Transfer)}
-    if len(stores) != 1 or others:
+    if len(stores) != 1 or not all(isinstance(op.call, Txn | Transfer) for op in history.ops):
         return history
-    calls = (msgspec.structs.replace(op.call, key="") for op in history.ops)
+    calls = (msgspec.structs.replace(cast("StockCall", op.call), key="") for op in history.ops)
     ops = tuple(replace_fields(op, call=call) for op, call in zip(history.ops, calls, strict=True))
     return replace(history, ops=ops)
 
@@ -168,9 +172,7 @@ def _readings(
 ) -> Iterable[Exchange | LeftOut]:
     if answered is None or exact is None:
         return codec.read(asked, answered)
-    checksum, call, outcome = _decoded(
-        exact, tuple[int, StockCall, Outcome], answered.number, _OURS
-    )
+    checksum, call, outcome = _decoded(exact, _Exact, answered.number, _OURS)
     if checksum != _checksum(asked, answered):
         return *codec.read(asked, answered), _EDITED
     return (Exchange(call, outcome),)
@@ -190,9 +192,9 @@ def _quoted(value: object) -> str:
     return in_edn(msgspec.json.encode(value).decode())
 
 
-def _decoded(text: Data, kind: type[_Decoded], number: int, field: str) -> _Decoded:
+def _decoded(text: Data, kind: Any, number: int, field: str) -> Any:
     try:
-        return msgspec.json.decode(in_words(text), type=kind)
+        return convert(msgspec.json.decode(in_words(text)), kind)
     except msgspec.DecodeError as error:
         raise Strange(f"is not what Hearsay exports: {error}", number, field) from error
 

@@ -83,6 +83,7 @@ class Jepsen:
                 raise Strange("the entry has no type" if kind is None else named, number, "type")
             if f is not None and type(f) is not str:
                 raise Strange("must be the name of a call, such as read", number, "f")
+            is_ordinary = _ORDINARY.issuperset(entry)
             yield HistoryEntry(
                 number=number,
                 process=process,
@@ -93,7 +94,8 @@ class Jepsen:
                 error=in_words(entry["error"]) if "error" in entry else "",
                 time=time,
                 final=get("final?") is True,
-                unused=() if _ORDINARY.issuperset(entry) else _unused(entry),
+                unused=() if is_ordinary else _unused(entry),
+                record=None if is_ordinary else entry,
             )
 
     def _client(self, entry: Mapping[Data, Data], number: int) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, assert_never, cast
+from typing import Any, Final, assert_never, cast
 
 from hearsay.histories.call import (
     UNTOLD,
@@ -33,10 +33,12 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
+    fields_of,
+    function_of,
 )
 from hearsay.histories.ending import final_indices
 from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.entry import Data
+from hearsay.histories.formats.entry import Data, Members
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.histories.values import same
@@ -85,7 +87,8 @@ def lines_of(history: History) -> list[Line]:
     transfers, each ``Txn`` is written as a ``:read`` of balances. In any other history with
     transactions, a single read, write or append becomes a ``:txn`` too. The sum that an increment
     returned is left out: Jepsen's entry has room only for the amount. The completions of final
-    reads have the mark ``:final?``.
+    reads have the mark ``:final?``.  A user's call has a map of its fields as its value, and its
+    completion the answer, if there is one.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
@@ -122,7 +125,7 @@ def _in_txn(call: Call) -> Call:
 
 def _of_op(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
     """Yield the invocation and the completion of ``op``, written as ``call``."""
-    f = "read" if is_bank and isinstance(call, Txn) else str(call.__struct_config__.tag)
+    f = "read" if is_bank and isinstance(call, Txn) else function_of(call)
     process = str(op.process)
     # At the same instant completions come before invocations, as in a journal.
     yield Line(
@@ -215,11 +218,20 @@ def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> 
         case Increment(by=by):
             return _edn(call.key, by)
         case Acquire() if output is not None:
-            return f"[{in_edn(call.key)} {{:fence {in_edn(_data(output))}}}]"
+            return f"[{in_edn(call.key)} {{:fence {_edn_of(output)}}}]"
         case Acquire() | Release():
             return _edn(call.key, call.permits)
         case _:
-            assert_never(call)
+            return (
+                _fields(call)
+                if not answered
+                else _edn_of(output if len(answered) == 1 else answered)
+            )
+
+
+def _fields(call: Call) -> str:
+    pairs = [f":{name} {_edn_of(value)}" for name, value in fields_of(call).items()]
+    return f"{{{', '.join(pairs)}}}" if pairs else "nil"
 
 
 def _steps(micro: Sequence[Micro], answered: tuple[Value, ...] | None) -> str:
@@ -257,5 +269,22 @@ def _edn(*values: Value) -> str:
     return in_edn([_data(value) for value in values])
 
 
-def _data(value: Value) -> Data:
-    return list(value) if isinstance(value, tuple) else value
+def _edn_of(value: object) -> str:
+    return in_edn(_data(value))
+
+
+def _data(value: Any) -> Any:
+    """Return a value as ``entry.Data``; bytes, which EDN lacks, become a vector of numbers."""
+    match value:
+        case tuple() | bytes():
+            return list(map(_data, value))
+        case frozenset():
+            return Members(map(_data, value))
+        case dict():
+            return {_key(key): _data(part) for key, part in value.items()}
+        case _:
+            return value
+
+
+def _key(key: object) -> object:
+    return _edn_of(key) if isinstance(_data(key), list | dict) else key

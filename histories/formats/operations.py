@@ -58,7 +58,9 @@ def assemble(
     """
     are_invoked = not entries or any(entry.type == "invoke" for entry in entries)
     times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
-    left_out = unknown_fields(name for entry in entries for name in entry.unused)
+    suited = codec.suited_to(entries, nil_is_absent=nil_is_absent)
+    read = suited.vocabulary.fields
+    left_out = unknown_fields(n for entry in entries for n in entry.unused if n not in read)
     notes = times.notes
     if are_invoked:
         spans = _calls(entries, times.of, left_out)
@@ -66,7 +68,6 @@ def assemble(
         spans = _lone_completions(entries, times)
         notes = notes if times.measured else (NO_ORDER,)
     spans.sort()
-    suited = codec.suited_to(entries, nil_is_absent=nil_is_absent)
     free = max((entry.process for entry in entries), default=0) + 1
     ops = tuple(_operations(spans, suited, free, left_out))
     faults = faults_of(nemesis, entries, times)

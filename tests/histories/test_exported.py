@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec import structs
@@ -53,7 +54,8 @@ def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -
     assert replace(again.history, ops=()) == replace(run, ops=())
     for op, original in zip(again.history.ops, run.ops, strict=True):
         # The name of a single store is not exported.
-        call = op.call if op.call.key else structs.replace(op.call, key=original.call.key)
+        call: Any = op.call
+        call = call if call.key else structs.replace(call, key=original.call.key)
         assert structs.replace(op, call=call) == original
 
 

@@ -230,7 +230,7 @@ OPERATIONS = [
 def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
     reading = read_text(tmp_path / "operations.json", json.dumps(OPERATIONS), Texts())
     assert reading.format == "porcupine-json"
-    expected = [
+    expected: list[tuple[object, ...]] = [
         (4, Read("x"), Ok(("a",)), 5, 15),
         (3, Write("x", "a"), Ok(), 10, 20),
         (4, Append("y", "b"), Indeterminate("ErrMaybe"), 15, FOREVER),

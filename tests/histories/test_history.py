@@ -15,6 +15,7 @@ from hearsay.histories.call import (
     Outcome,
     Read,
     Write,
+    function_of,
 )
 from hearsay.histories.columns import FUNCTIONS
 from hearsay.histories.errors import HistoryError, MalformedHistory
@@ -165,9 +166,7 @@ def test_columns_hold_what_each_call_brings() -> None:
         """
     )
     columns = history.columns()
-    assert [FUNCTIONS[f] for f in columns.f] == [
-        op.call.__struct_config__.tag for op in history.ops
-    ]
+    assert [FUNCTIONS[f] for f in columns.f] == [function_of(op.call) for op in history.ops]
     assert columns.values == (7, (7,), 9, "p", 2)
     assert columns.argument.tolist() == [0, -1, -1, 0, 3, -1]
     assert columns.expected.tolist() == [-1, -1, -1, -1, 4, -1]

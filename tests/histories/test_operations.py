@@ -59,7 +59,8 @@ def test_a_drain_is_dequeues_at_any_time_while_it_went_on() -> None:
         ),
         Queues(),
     )
-    assert [(op.process, op.call, op.invoked, op.completed) for op in made.history.ops] == [
+    spans: object = [(op.process, op.call, op.invoked, op.completed) for op in made.history.ops]
+    assert spans == [
         (1, Enqueue("queue", 5), 0, 1),
         (0, Dequeue("queue"), 2, 5),
         (2, Dequeue("queue"), 2, 5),

@@ -30,6 +30,7 @@ DIRECTED = "hearsay.system_under_test.gossip_raft.simulation.directed"
 # The longest prefix applies. Every package may import itself and the pure standard library.
 MAY_IMPORT: dict[str, frozenset[str]] = {
     "hearsay.histories": frozenset({"numpy", "msgspec"}),
+    "hearsay.histories.table": frozenset({"hearsay.histories", "pandas"}),
     "hearsay.histories.formats.syntax": frozenset(
         {"hearsay.histories", "numpy", "msgspec", "numba"}
     ),

@@ -147,7 +147,7 @@ def _alternate(ops: Sequence[Op]) -> bool:
             return False
         if at and not (ops[at - 1].completed < op.invoked or ops[at - 1].process == op.process):
             return False
-        if at % 2 and op.call.permits != ops[at - 1].call.permits:  # type: ignore[union-attr]
+        if at % 2 and op.call.permits != ops[at - 1].call.permits:  # type: ignore[attr-defined]
             return False
     return all(isinstance(op.outcome, Ok) for op in ops[:-1])
 

@@ -30,7 +30,7 @@ from hearsay.checker.base import Budget, Inconsistent, Model, State, ValueModel,
 from hearsay.checker.linearizability.answer import Answer, Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.search.look_ahead import LookAhead
 from hearsay.checker.verdict import Cause
-from hearsay.histories.call import Failed, Ok
+from hearsay.histories.call import Failed, Ok, fields_of
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.histories.values import identity
 
@@ -575,7 +575,7 @@ def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
 
 
 def _fields(op: Op) -> tuple[Hashable, ...]:
-    return tuple(identity(getattr(op.call, name)) for name in op.call.__struct_fields__)
+    return tuple(map(identity, fields_of(op.call).values()))
 
 
 def _lowest_clear(used: dict[int, Op]) -> int:

@@ -17,7 +17,8 @@ from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.call import Failed, Indeterminate, Ok, Txn
+from hearsay.histories.call import Failed, Indeterminate, Ok, Txn, function_of, key_of
+from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import (
     clock_for,
     describe_call,
@@ -70,7 +71,7 @@ class HistoryOptions:
         return lambda op: (
             (not self.keys or not _keys(op).isdisjoint(self.keys))
             and (not self.processes or op.process in self.processes)
-            and (not self.functions or op.call.__struct_config__.tag in self.functions)
+            and (not self.functions or function_of(op.call) in self.functions)
             and (not kinds or isinstance(op.outcome, kinds))
             and (begin is None or op.completed >= begin)
             and (end is None or op.invoked <= end)
@@ -84,9 +85,7 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     history = source.history
     require_known("--key", wanted.keys, (key for op in history.ops for key in _keys(op)))
     require_known("--process", wanted.processes, (op.process for op in history.ops))
-    require_known(
-        "--f", wanted.functions, (str(op.call.__struct_config__.tag) for op in history.ops)
-    )
+    require_known("--f", wanted.functions, (function_of(op.call) for op in history.ops))
     part = None
     if wanted.around is not None or (wanted.is_everything and not as_json):
         part = part_around(wanted.around, wanted.within_ms, source.run, history)
@@ -95,7 +94,7 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     shown = ops[: wanted.first]
     if as_json:
         for op in shown:
-            print(json.dumps(to_builtins(op)))
+            print(json.dumps(to_builtins(to_json(op))))
         return ExitCode.VALID
     console = Terminal()
     if shown:
@@ -114,7 +113,7 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
 def _keys(op: Op) -> frozenset[str]:
     if isinstance(op.call, Txn):
         return frozenset(step.key for step in op.call.micro)
-    return frozenset((op.call.key,))
+    return frozenset((key_of(op.call),))
 
 
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:

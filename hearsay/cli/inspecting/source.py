@@ -10,7 +10,7 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.any import AnyCodec
+from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.formats.read import opening_of, read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
@@ -38,11 +38,11 @@ class LoadedHistory:
 def form_of(opened: Opened | None) -> Codec:
     """Return the form of a run's workload; without a run that we know, one that guesses."""
     if opened is None or not opened.workload:
-        return AnyCodec()
+        return UserCalls(is_for_display=True)
     try:
         return check_spec_of(NOTHING_ASKED, opened).codec
     except BadInput:
-        return AnyCodec()
+        return UserCalls(is_for_display=True)
 
 
 def read_source(target: str, store: Path, *, with_traces: bool = False) -> LoadedHistory:

@@ -1,12 +1,11 @@
-"""Parse a history without knowing its workload, for commands that only display it."""
+"""Choose a stock codec for a history whose workload does not name one."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence, Set
 from typing import Final
 
-from hearsay.histories.formats.codec import Codec, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import Codec, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
@@ -22,30 +21,25 @@ _CODECS: Final[tuple[Codec, ...]] = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class AnyCodec:
-    """A codec for histories of unknown kind; ``suited_to`` picks the first real codec that fits.
+STOCK: Final = Vocabulary(
+    frozenset().union(*(codec.vocabulary.functions for codec in _CODECS)),
+    steps=frozenset().union(*(codec.vocabulary.steps for codec in _CODECS)),
+)
+"""Every function and transaction step that some stock codec supports."""
 
-    That choice is a guess, so it is used only to display a history, never to judge it.
+
+def first_fitting(
+    entries: Sequence[HistoryEntry], wanted: Set[str], *, nil_is_absent: bool
+) -> Codec | None:
+    """Return a stock codec that can read the entries, suited to them, if there is one.
+
+    Of several, those with more of the ``wanted`` functions come first: ``add`` may be a set's or a
+    counter's.
     """
-
-    @property
-    def vocabulary(self) -> Vocabulary:
-        """Return every function and transaction step that some codec in ``_CODECS`` supports."""
-        return Vocabulary(
-            frozenset().union(*(codec.vocabulary.functions for codec in _CODECS)),
-            steps=frozenset().union(*(codec.vocabulary.steps for codec in _CODECS)),
-        )
-
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
-        calls = [entry for entry in entries if entry.type == "invoke"] or entries
-        suited = [codec.suited_to(entries, nil_is_absent=nil_is_absent) for codec in _CODECS]
-        return next((codec for codec in suited if _can_read(codec, calls)), suited[1])
-
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        raise AssertionError(
-            "AnyCodec only chooses a codec; call read() on the result of suited_to()"
-        )
+    calls = [entry for entry in entries if entry.type == "invoke"] or entries
+    codecs = sorted(_CODECS, key=lambda codec: -len(wanted & codec.vocabulary.functions))
+    suited = (codec.suited_to(entries, nil_is_absent=nil_is_absent) for codec in codecs)
+    return next((codec for codec in suited if _can_read(codec, calls)), None)
 
 
 def _can_read(codec: Codec, calls: Iterable[HistoryEntry]) -> bool:

@@ -213,10 +213,11 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
         (Ok, "is not Ok(...)"),
         (Ok((1, 2)), "Ok(values=(1, 2)) is not a valid answer to Read"),
         (Ok(), "Ok(values=()) is not a valid answer to Read"),
-        (Ok((1j,)), "is not Ok(...)"),  # type: ignore[arg-type]
-        (Ok("text"), "is not Ok(...)"),  # type: ignore[arg-type]
-        (Ok((b"1",)), "got `bytes`"),  # type: ignore[arg-type]
-        (Ok((Decimal(12),)), "use int(12.0)"),  # type: ignore[arg-type]
+        (Ok((1j,)), "1j cannot be recorded"),  # type: ignore[arg-type]
+        (Ok("text"), "write Ok(('text',))"),  # type: ignore[arg-type]
+        (Ok((b"1",)), "use int(b'1')"),  # type: ignore[arg-type]
+        (Ok((Decimal(12),)), "Decimal('12') cannot be recorded"),  # type: ignore[arg-type]
+        (Ok((12.0,)), "use int(12.0)"),
         (Ok(("12",)), "use int('12')"),
         (Ok(((3, "12"),)), "use int('12')"),
     ],

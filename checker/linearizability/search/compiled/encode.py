@@ -22,7 +22,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 from hearsay.checker.linearizability.search.compiled.rows import mix
 from hearsay.checker.models.locks import Mutex
 from hearsay.checker.models.sets import SetModel
-from hearsay.histories.call import Call, Micro, Ok, Txn, Value
+from hearsay.histories.call import Call, Micro, Ok, Txn, Value, fields_of
 from hearsay.histories.columns import (
     FUNCTIONS,
     OUTCOMES,
@@ -274,11 +274,9 @@ def _does(op: Op) -> Hashable:
 
 
 def _asks(call: Call | Micro) -> Hashable:
-    values = tuple(getattr(call, name) for name in call.__struct_fields__)
     if isinstance(call, Txn):
         return call.key, tuple(_asks(micro) for micro in call.micro)
-    # The types tell 1 from True, which are equal in Python.
-    return type(call), values, *map(type, values)
+    return type(call), *map(identity, fields_of(call).values())
 
 
 def _identity(values: tuple[Value, ...]) -> Hashable:
