@@ -45,7 +45,6 @@ from msgspec import Struct, json
 from benchmarks.linearizability_histories import (
     Run,
     cas_register,
-    counter,
     list_lengths,
     lists,
     queue,
@@ -223,7 +222,6 @@ CASES: Final[Mapping[str, Prepare]] = MappingProxyType(
             lambda ops: lists(ops, keys=10_000), "list-append"
         ),
         "list-append, lengths only": _from_lengths,
-        "counter": _near_linear(counter, "counter"),
         "semaphore": _near_linear(semaphore, "semaphore"),
     }
 )

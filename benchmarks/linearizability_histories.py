@@ -228,20 +228,6 @@ def list_lengths(ops: int) -> tuple[Run, Int64s]:
     return run, place
 
 
-def counter(ops: int) -> Run:
-    """Make a counter history: half of the ops read, the others add 1 and return nothing."""
-    rng = np.random.default_rng(8)
-    run = Run.of(ops, rng)
-    read, increment = _numbered("read", "increment")
-    run.f = np.where(rng.random(ops) < 0.5, read, increment)
-    run.values = list(range(ops + 1))
-    effects = np.array(run.effects)
-    sums = np.cumsum(run.f[effects] == increment)
-    run.result[effects] = np.where(run.f[effects] == read, sums, NO_VALUE)
-    run.argument = np.where(run.f == increment, 1, NO_VALUE)
-    return run
-
-
 def semaphore(ops: int) -> Run:
     """Make a history of a semaphore with one permit; an acquire fails if the permit is taken."""
     run = Run.of(ops, np.random.default_rng(9))

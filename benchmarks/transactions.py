@@ -31,8 +31,8 @@ from rich.table import Table
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import Judgement, check, judge
-from hearsay.checker.transactions.checker import DEFAULT_MODELS
 from hearsay.checker.transactions.drawing import draw
+from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.call import Append, Ok, Read, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened

@@ -14,7 +14,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.near_linear.choose import dispatch
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.transactions.checker import WORKLOADS, TransactionChecker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import WORKLOADS
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write

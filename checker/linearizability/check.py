@@ -19,14 +19,12 @@ from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable
 from hearsay.checker.linearizability.engines import (
     EASY_STATES_MAX,
     NEAR_LINEAR,
-    SEARCH,
     SMALL_OPS_MAX,
     SMALL_STATES_MAX,
     TINY_OPS_MAX,
     find,
 )
 from hearsay.checker.linearizability.explanation.explain import explain
-from hearsay.checker.linearizability.search.guess import guess_order
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.nondeterministic import Specification, as_model
@@ -252,8 +250,6 @@ def _judge(
     ops = part.history.ops
     if len(ops) <= small_ops_max:
         ops = tuple(ops)  # Build the ops once: the search reads them many times.
-        if guess_order(ops, model, budget) is not None:
-            return KeyVerdict(None, SEARCH)
     found, engine = find(ops, model, budget, columns=part.columns, small_ops_max=small_ops_max)
     match found:
         case Linearizable():

@@ -29,12 +29,6 @@ from hearsay.checker.transactions.anomalies import (
     vanishing,
     without_cycles,
 )
-from hearsay.checker.transactions.checker import (
-    DEFAULT_MODELS,
-    WORKLOADS,
-    HistoryKind,
-    KeyAssumptions,
-)
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
 from hearsay.checker.transactions.cycles.telling import simplify_cycles
@@ -43,6 +37,12 @@ from hearsay.checker.transactions.inference.client_orders import with_client_ord
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.kernels import GARBAGE
+from hearsay.checker.transactions.options import (
+    DEFAULT_MODELS,
+    WORKLOADS,
+    HistoryKind,
+    KeyAssumptions,
+)
 from hearsay.checker.transactions.polygraph.decide import ANOMALIES, DEMANDS, SAME_AS, Orders
 from hearsay.checker.transactions.polygraph.missing import no_order
 from hearsay.checker.transactions.polygraph.solve import Solution

@@ -1,4 +1,4 @@
-"""Define the transaction checker and its options, for use by workloads and commands.
+"""Define the transaction checker, for use by workloads and commands.
 
 The implementation is in ``check`` and is imported only when a history is judged: it takes long to
 load, and most histories hold no transactions.
@@ -6,60 +6,17 @@ load, and most histories hold no transactions.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from types import MappingProxyType
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import TYPE_CHECKING, ClassVar
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import model_named
+from hearsay.checker.transactions.options import DEFAULT_MODELS, KeyAssumptions
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:
     from hearsay.checker.transactions.check import Judgement
-
-
-@dataclass(frozen=True, slots=True)
-class HistoryKind:
-    """A kind of transactional history.
-
-    Attributes:
-        lists: True if reads return lists, and each write appends one element.
-        closed: True if every write is in the history. If not, a value that nobody wrote is not an
-            anomaly, since it may come from elsewhere.
-    """
-
-    lists: bool
-    closed: bool
-
-
-WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
-    {
-        "append": HistoryKind(lists=True, closed=True),
-        "list-append": HistoryKind(lists=True, closed=True),
-        "wr": HistoryKind(lists=False, closed=True),
-        "rw-register": HistoryKind(lists=False, closed=False),
-    }
-)
-"""The kind of history for each workload name.
-
-A read of a value that nobody wrote is an anomaly, except in "rw-register", where Elle accepts it.
-"""
-
-DEFAULT_MODELS: Final = ("strict-serializable",)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KeyAssumptions:
-    """Assumptions about each key by itself.
-
-    ``sequential_keys``: all processes see the key's values in the same order.
-    ``linearizable_keys``: that order also agrees with real time.
-    """
-
-    sequential_keys: bool = False
-    linearizable_keys: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
-from types import SimpleNamespace
+from types import FunctionType, SimpleNamespace
 from typing import Any, Final
 
 from hearsay.checker.transactions import kernels
@@ -18,17 +18,16 @@ COMPILED_FROM: Final = 200_000
 Below that, plain Python finishes in less time than numba needs to start.
 """
 
-_PLAIN: Final = SimpleNamespace(
-    **{
-        **vars(kernels),
-        **vars(list_kernels),
-        **vars(register_kernels),
-        **vars(graph_kernels),
-        **vars(polygraph_kernels),
-        **vars(execution_kernels),
-        **vars(visibility_kernels),
-    }
-)
+_KERNELS: Final = {
+    name: function
+    for module in (
+        *(kernels, list_kernels, register_kernels, graph_kernels),
+        *(polygraph_kernels, execution_kernels, visibility_kernels),
+    )
+    for name, function in vars(module).items()
+    if isinstance(function, FunctionType) and function.__module__ == module.__name__
+}
+_PLAIN: Final = SimpleNamespace(**_KERNELS)
 
 
 def engine(steps: int) -> Any:
@@ -46,6 +45,8 @@ def engine(steps: int) -> Any:
 
 @cache
 def _compiled() -> Any:
-    from hearsay.checker.transactions import compiled  # noqa: PLC0415  numba takes long to import
+    from numba import njit  # noqa: PLC0415  numba takes long to import
 
-    return compiled
+    # Each kernel is compiled when it is first called, and its machine code is kept on disk.
+    jit = njit(cache=True, nogil=True)
+    return SimpleNamespace(**{name: jit(kernel) for name, kernel in _KERNELS.items()})

@@ -18,8 +18,9 @@ from hearsay.checker.linearizability.weaker.conditions import (
 )
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.models.nondeterministic import as_model
-from hearsay.checker.transactions.checker import WORKLOADS as KINDS
-from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import WORKLOADS as KINDS
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.errors import BadInput
 from hearsay.histories.beginning import first_seen, with_beginning

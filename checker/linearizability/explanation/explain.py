@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from hearsay.checker.base import Budget, ElementModel, Model, State
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
-from hearsay.checker.linearizability.explanation.counts import COUNTED, tell_of_counts
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
     tell_of_lost,
@@ -108,10 +107,7 @@ def explain(
         return _anomaly(key, *stale, core[0])
     element = _of_element(part.ops, counterexample.op, model) if counterexample else None
     within = element or within
-    is_counted = counterexample is not None and counterexample.counted is not None
-    # A search is expensive for texts (many long states), and for a key that was refuted by counting
-    # (too many states).
-    is_hard = is_counted or (within is not None and is_text)
+    is_hard = within is not None and is_text  # Texts have many long states.
     prefix = None
     # Do not search all elements of a large collection together: they would form one huge state.
     if element is None or len(part.ops) <= SMALL_OPS_MAX:
@@ -121,8 +117,6 @@ def explain(
         clock = clock_for([part.op(index) for index in known.evidence])
         details = (*known.details, *_prefix_lines(part, prefix, clock))
         return replace(known, details=details, order=_order_of(prefix))
-    if known is not None and is_counted:
-        return known  # Another proof would take hundreds of operations.
     is_list = isinstance(model, AppendList)
     if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
         explanation, added = repeated
@@ -175,18 +169,10 @@ def _known(
     model: Model[State],
     budget: Budget,
 ) -> Anomaly | None:
-    """Build an ``Anomaly`` from the proof in ``counterexample``; None if it has none.
+    """Build an ``Anomaly`` from the impossible excerpt in ``counterexample``; None if it has none.
 
-    There are two kinds of proof: a value appeared more often than it was written
-    (``counterexample.counted``), or an excerpt of the history is impossible by itself
-    (``counterexample.nearby``). The anomaly is not necessarily the earliest one in the history.
+    The anomaly is not necessarily the earliest one in the history.
     """
-    if counterexample.counted is not None:
-        evidence = counterexample.counted.ops()
-        explanation = Explanation(tell_of_counts(counterexample.counted, Acts(clock_for(evidence))))
-        return _anomaly(
-            key, explanation, evidence, counterexample.counted.seers[-1], details=(COUNTED,)
-        )
     if counterexample.nearby is None:
         return None
     reduced, end = minimal_stretch(counterexample.nearby, part.ops, model, budget)

@@ -1,23 +1,14 @@
-"""Run a near-linear linearizability check, and define its input and its proof of a violation.
-
-An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
-A history says more, since the operations of one process follow one another even where they *touch*:
-one begins at the very moment at which the other ends. ``judge`` therefore runs the algorithm twice
-if a process has such operations. The original times allow more orders than the history does, so a
-violation found with them is certain. The times from ``ties.spread``, which moves touching
-operations apart, allow fewer orders, so a linearization found with them is certain.
-Anything else stays undecided.
-"""
+"""The input of the near-linear algorithms, and their proof of a violation."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
 
-from hearsay.checker.linearizability.answer import Answer, Linearizable, NotLinearizable, Undecided
+from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.histories.call import Scalar, Value
 from hearsay.histories.columns import FUNCTIONS, Columns, Int64s
 from hearsay.histories.values import identity
@@ -147,30 +138,6 @@ _PER_ROW: Final = (
     *("argument", "expected", "result"),
 )
 
-Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[PatternCounterexample]]]
-"""A check that returns one result per key. Results name ops by their position in the input."""
-
-
-def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[PatternCounterexample], ...]:
-    """Run ``algorithm`` on each key; the results name ops by their position in ``columns``."""
-    from hearsay.checker.linearizability.near_linear.ties import spread, touching
-
-    rows = Rows.of(columns)
-    answers = [_mapped(answer, rows.row) for answer in algorithm(rows)]
-    proven = [isinstance(answer, Linearizable) for answer in answers]
-    unsure = [key for key in touching(rows).tolist() if proven[key]] if any(proven) else []
-    if unsure:
-        stricter = spread(rows, unsure)
-        for key, answer in zip(unsure, algorithm(stricter), strict=True):
-            if isinstance(answer, Linearizable):
-                answers[key] = _mapped(answer, stricter.row)
-            else:
-                answers[key] = Undecided(
-                    reason="one operation begins exactly when another ends, and the verdict"
-                    " depends on their order"
-                )
-    return tuple(answers)
-
 
 def counterexample_of(evidence: set[int], core: Sequence[int], hint: str) -> PatternCounterexample:
     """Build the proof of a violation from row numbers of ops.
@@ -186,17 +153,3 @@ def counterexample_of(evidence: set[int], core: Sequence[int], hint: str) -> Pat
 def each_once(numbers: Int64s) -> Int64s:
     """Return the distinct ``numbers``, ascending. The caller must ensure that none is negative."""
     return np.flatnonzero(np.bincount(numbers))
-
-
-def _mapped(answer: Answer[PatternCounterexample], row: Int64s) -> Answer[PatternCounterexample]:
-    match answer:
-        case Linearizable(order=order):
-            return Linearizable(lambda: row[order()])
-        case PatternCounterexample(evidence=evidence, core=core, hint=hint):
-            return PatternCounterexample(
-                evidence=tuple(sorted(row[list(evidence)].tolist())),
-                core=tuple(row[list(core)].tolist()),
-                hint=hint,
-            )
-        case _:
-            return answer

@@ -9,13 +9,14 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.near_linear.base import Algorithm, PatternCounterexample, judge
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
+from hearsay.checker.linearizability.near_linear.judge import Algorithm, judge
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Columns
 
 MODELS: Final = frozenset(
     {
-        *("register", "cas-register", "set", "list-append", "counter", "unique-ids"),
+        *("register", "cas-register", "set", "list-append", "unique-ids"),
         *("queue", "stack", "priority-queue", "unordered-queue"),
         "kv",
         *("owned-mutex", "reentrant-mutex", "fenced-mutex", "semaphore"),
@@ -59,10 +60,6 @@ def _algorithm(model_name: str, initial: Scalar) -> Algorithm | None:
             from hearsay.checker.linearizability.near_linear import registers
 
             return lambda rows: registers.decide_keys(rows, initial)
-        case "counter", None | int():
-            from hearsay.checker.linearizability.near_linear import counters
-
-            return lambda rows: counters.decide_keys(rows, initial)
         case "semaphore", None | int():
             from hearsay.checker.linearizability.near_linear.locks import decide_keys
 

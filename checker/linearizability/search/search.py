@@ -55,29 +55,6 @@ class DeadEnd:
     order: tuple[int, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Counted:
-    """A proof by counting: the object changed to some value v more often than v was written.
-
-    Operations saw another value, then v, then another, then v again, and so on. Each change to v
-    needs a write of its own.
-
-    Attributes:
-        others: One op before each change, which saw another value (None: the initial value).
-        seers: One op after each change, which saw v.
-        bringers: All ops that may have written v; there are fewer of them than changes.
-    """
-
-    others: tuple[Op | None, ...]
-    seers: tuple[Op, ...]
-    bringers: tuple[Op, ...]
-
-    def ops(self) -> tuple[Op, ...]:
-        """Return all ops that this proof mentions, each once, sorted by index."""
-        named = {op.index: op for op in (*self.others, *self.seers, *self.bringers) if op}
-        return tuple(named[index] for index in sorted(named))
-
-
 class Stretch(Protocol):
     """A time interval whose operations have no linearization, whatever the initial value.
 
@@ -110,7 +87,6 @@ class SearchCounterexample(NotLinearizable):
             looks ahead stops as soon as it sees that a later answer cannot be explained.
         explained: Number of operations that had completed before ``op``.
         dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
-        counted: A proof that a value appeared more often than it was written, if one was found.
         nearby: An excerpt of the history that is not linearizable by itself, if one was found.
         all_ends: True if ``dead_ends`` covers all states that were possible.
     """
@@ -118,7 +94,6 @@ class SearchCounterexample(NotLinearizable):
     op: Op
     explained: int
     dead_ends: tuple[DeadEnd, ...]
-    counted: Counted | None = None
     nearby: Stretch | None = None
     all_ends: bool = True
 

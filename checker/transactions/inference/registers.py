@@ -14,7 +14,6 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.checker import KeyAssumptions
 from hearsay.checker.transactions.cycles.graph import Bools, components
 from hearsay.checker.transactions.engine import engine
 from hearsay.checker.transactions.inference.base import (
@@ -30,6 +29,7 @@ from hearsay.checker.transactions.inference.base import (
     surely_committed,
 )
 from hearsay.checker.transactions.kernels import RW, WW, WW_INFERRED
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.columns import Int32s, UInt8s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE, TxnColumns

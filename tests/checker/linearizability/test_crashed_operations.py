@@ -13,7 +13,6 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
-from hearsay.checker.linearizability.search.compiled.overdrawn import NOBODY, overdrawn
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.search import (
     SearchCounterexample,
@@ -72,30 +71,6 @@ def test_the_search_says_what_the_definition_says(histories: int) -> None:
     assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"
 
 
-def test_history_that_counting_rules_out_has_no_linearization(histories: int) -> None:
-    rng = random.Random(6)
-    ruled_out = 0
-    for _ in range(histories):
-        ops = few_answered(rng)
-        short = overdrawn(encode(ops, MODEL).operations)
-        if short is not None:
-            assert len(short.bringers) < len(short.seers)
-            assert not is_linearizable(ops, MODEL), print_history(History.of(ops))
-            ruled_out += 1
-    assert ruled_out > histories / 10
-
-
-@pytest.mark.parametrize("writes", [3, 4])
-def test_a_value_came_once_more_than_it_was_written(writes: int) -> None:
-    ops = crashed([Write("x", 1)] * writes + [CompareAndSet("x", 1, 0)] * 9)
-    short = overdrawn(encode([*ops, *late_reads([1, 0] * 4, len(ops))], MODEL).operations)
-    assert (short is not None) == (writes == 3)
-    if short is not None:
-        assert short.others[0] == NOBODY
-        assert short.seers == (12, 14, 16, 18)
-        assert short.bringers == (0, 1, 2)
-
-
 def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     # If a crashed write or a crashed compare-and-set can explain a read, the search must use the
     # compare-and-set. Trying both would take 90,000 configurations.
@@ -111,14 +86,10 @@ def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     assert answer.configurations < 1_000
 
 
-def test_a_value_that_came_too_often_is_explained_by_counting() -> None:
-    case = Case(ops=3_000, clients=5, crashed=0.02, fault=Fault.WORN_OUT)
+def test_a_value_that_came_too_often_is_found() -> None:
+    case = Case(ops=300, clients=5, crashed=0.02, fault=Fault.WORN_OUT)
     verdict = check(object_history(case, seed=1), MODEL)
     assert isinstance(verdict, Invalid)
-    anomaly = verdict.anomalies[0]
-    assert "times from" in anomaly.explanation
-    assert "each appearance needs a write of its own, but only" in anomaly.explanation
-    assert len(anomaly.evidence) < 60
 
 
 def test_comparing_configurations_counts_against_the_budget(

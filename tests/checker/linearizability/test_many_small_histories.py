@@ -17,9 +17,7 @@ from hearsay.checker.base import Budget, Inconsistent, Model
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.guess import guess_order
 from hearsay.checker.linearizability.search.search import SearchCounterexample
-from hearsay.checker.linearizability.witness import verify
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.notation import describe_call, print_history
 from tests.checker.oracle import is_linearizable
@@ -62,7 +60,7 @@ def test_the_searches_say_what_the_definition_says(
     model = vocabulary.model(name)
     remembered: Any = Remembered(model)
     rng = random.Random(f"many {name}")
-    bad = guessed = 0
+    bad = 0
     for number in range(histories):
         shape = SHAPES[number % len(SHAPES)]
         history = random_history(rng, shape, vocabulary, remembered, rng.choice(ERRS))
@@ -75,9 +73,5 @@ def test_the_searches_say_what_the_definition_says(
             assert isinstance(found, Linearizable if expected else SearchCounterexample), (
                 print_history(history)
             )
-        if (order := guess_order(history.ops, model, Budget())) is not None:
-            assert verify(history.ops, model, order) is None, print_history(history)
-            guessed += 1
         bad += not expected
-    assert guessed > (histories - bad) * 0.8, "guessing must decide most correct histories"
     assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"

@@ -43,12 +43,13 @@ SHAPES: Final = (
     Shape(ops=8, values=8, processes=5),
     Shape(ops=8, values=3, spread=2, unknown=0.05),
 )
-MODEL_OF: Final = {"growing set": "set", "sums": "counter"}
+MODEL_OF: Final = {"growing set": "set"}
 """The model's name for each entry of ``SUBJECTS`` that is not named after its model."""
+NEAR_LINEAR: Final = [name for name in SUBJECTS if name not in {"counter", "sums"}]
 INITIAL: Final = {"semaphore": 2}
 
 
-@pytest.mark.parametrize("name", SUBJECTS)
+@pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) -> None:
     histories_max = 10 * histories
     subject = SUBJECTS[name]
@@ -67,7 +68,7 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
     assert counts["PatternCounterexample"] > histories_max // 25, counts
 
 
-@pytest.mark.parametrize("name", SUBJECTS)
+@pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_large_correct_histories_have_a_witness(name: str) -> None:
     rng = random.Random(name)
     shape = Shape(ops=400, processes=8, values=None, unknown=0.02)
@@ -80,7 +81,7 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
             decided += 1
             order = answer.order().tolist()
             assert verify(history.ops, SUBJECTS[name].model, order) is None
-    assert decided or name in {"queue", "stack", "priority-queue", "unordered-queue", "sums"}
+    assert decided or name in {"queue", "stack", "priority-queue", "unordered-queue"}
 
 
 def _answers(batch: Sequence[History], name: str) -> list[Answer[PatternCounterexample]]:

@@ -6,7 +6,8 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import check
-from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
 from hearsay.histories.notation import parse_history
 from tests.checker.verdicts import holds

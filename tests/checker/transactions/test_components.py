@@ -5,10 +5,10 @@ from __future__ import annotations
 import numpy as np
 
 from hearsay.checker.base import never
-from hearsay.checker.transactions.checker import DEFAULT_MODELS
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import Graph, on_cycles
 from hearsay.checker.transactions.kernels import RW, WR, WW
+from hearsay.checker.transactions.options import DEFAULT_MODELS
 
 
 def _graph(txns: int, edges: list[tuple[int, int, int]]) -> Graph:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from hearsay.checker.transactions.check import check
-from hearsay.checker.transactions.checker import KeyAssumptions
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.polygraph.missing import fewest
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation import parse_history

@@ -98,7 +98,6 @@ A search goes through them in this order:
 * ``depth_first.py`` is the depth-first search.
 * ``kernel.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
   operation after a row, and ``rows.py``, which compares rows and stores them.
-* ``overdrawn.py`` proves some violations by counting, without a search.
 
 The kernels run as plain Python, for a debugger or ``print``, if ``NUMBA_DISABLE_JIT=1`` is in the
 environment.  Numpy then warns of overflows in a hash function, which are intended.

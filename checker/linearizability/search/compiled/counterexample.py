@@ -8,7 +8,6 @@ import numpy as np
 
 from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.checker.linearizability.search.compiled.overdrawn import Overdrawn
 from hearsay.histories.columns import Int64s
 
 
@@ -22,8 +21,6 @@ class CompiledCounterexample(NotLinearizable):
         configurations: The number of configurations that the search explored.
         ends: A pair for each possible state at that point: the state's number, and the rows of a
             linearization that leads to it (empty unless the search recorded it).
-        counted: A proof that some value appeared more often than it was written, if the violation
-            was found that way.
         within: The rows and ops of a time interval that has no linearization from any initial
             value, if the violation was found that way.
         all_ends: True if ``ends`` has all states that were possible.
@@ -33,7 +30,6 @@ class CompiledCounterexample(NotLinearizable):
     returned: int
     configurations: int
     ends: tuple[tuple[int, tuple[int, ...]], ...]
-    counted: Overdrawn | None = None
     within: tuple[Int64s, Operations] | None = None
     all_ends: bool = True
 

@@ -29,7 +29,6 @@ from hearsay.checker.linearizability.search.compiled.layout import (
     one_after_another,
     stretch,
 )
-from hearsay.checker.linearizability.search.compiled.overdrawn import overdrawn
 from hearsay.checker.linearizability.search.compiled.problem import (
     EVENT,
     EXPLORED,
@@ -336,9 +335,7 @@ class _Run:
             attempts = attempts + 1 if event <= farthest else 1
             farthest = max(farthest, event)
             if attempts == _ATTEMPTS_BEFORE_NEARBY and self.whole is not None:
-                self._shown = self._counted(self.whole) if self.foresees else None
-                if self._shown is None:
-                    self._shown = self._refuted_nearby(self.whole, self._row_of(event))
+                self._shown = self._refuted_nearby(self.whole, self._row_of(event))
                 if self._shown is not None:
                     return STUCK
             if attempts > _ATTEMPTS:
@@ -358,24 +355,6 @@ class _Run:
             status = self._advance(width, until=-1)
             if status == FINISHED or not self._memory.scalars[TRUNCATED]:
                 return status
-
-    def _counted(self, whole: Operations) -> CompiledCounterexample | None:
-        """Return a proof that some value appeared more often than it was written, or None.
-
-        Counting is fast. Searching for the same violation would try every way of choosing which
-        indeterminate write produced which value.
-        """
-        short = overdrawn(whole) if self._layout.lanes else None
-        if short is None:
-            return None
-        row = short.seers[-1]
-        return CompiledCounterexample(
-            row=row,
-            returned=ended_before(whole, row),
-            configurations=int(self._memory.scalars[EXPLORED]),
-            ends=(),
-            counted=short,
-        )
 
     def _refuted_nearby(self, whole: Operations, row: int) -> CompiledCounterexample | None:
         """Look for a violation in short excerpts of the history; return its proof, or None.

@@ -14,10 +14,8 @@ from hearsay.checker.linearizability.search.compiled.counterexample import Compi
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.checker.linearizability.search.compiled.overdrawn import NOBODY, Overdrawn
 from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS
 from hearsay.checker.linearizability.search.search import (
-    Counted,
     DeadEnd,
     SearchCounterexample,
 )
@@ -58,14 +56,13 @@ def search_window(
                 answer,
                 order=lambda: np.array(_indices(ops, encoded, order().tolist()), dtype=np.int64),
             )
-        case CompiledCounterexample(row=row, returned=returned, counted=counted, within=within):
+        case CompiledCounterexample(row=row, returned=returned, within=within):
             op = ops[encoded.rows[row]]
             known = _known_ends(encoded, answer)
             return SearchCounterexample(
                 op=op,
                 explained=returned,
                 dead_ends=_dead_ends(ops, encoded, model, op, known),
-                counted=None if counted is None else _counted(ops, encoded, counted),
                 nearby=None if within is None else Nearby(ops, encoded, model, *within),
                 all_ends=known.all_ends,
             )
@@ -146,15 +143,6 @@ class Refuter(Generic[State]):
         assert self._encoded.steps is not None
         self.work += STEP_COSTS
         return self._encoded.steps(state, kind)
-
-
-def _counted(ops: Sequence[Op], encoded: Encoded[State], counted: Overdrawn) -> Counted:
-    def of(rows: Sequence[int]) -> tuple[Op, ...]:
-        return tuple(ops[encoded.rows[row]] for row in rows)
-
-    began = counted.others[0] == NOBODY
-    others = of(counted.others[1:] if began else counted.others)
-    return Counted((None, *others) if began else others, of(counted.seers), of(counted.bringers))
 
 
 def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) -> tuple[int, ...]:

@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from hearsay.system_under_test.gossip_raft.core import describe, trace
 from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
@@ -23,13 +23,12 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     InvariantViolation,
     LogIndex,
 )
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
 from hearsay.system_under_test.names import Nanos, NodeId
-
-if TYPE_CHECKING:
-    from hearsay.system_under_test.gossip_raft.simulation.directed.world import DirectedWorld
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (
@@ -41,6 +40,20 @@ SELF_EVIDENT: Final = (
     trace.SourceChosen,
     trace.PullFailed,
 )
+
+
+class ActorsWorld(Protocol):
+    """The part of ``DirectedWorld`` that an actor uses."""
+
+    config: NodeConfig
+    rules: Callable[[], Rules]
+    verbose: bool
+
+    def say(self, line: str, *, chatter: bool = False) -> None: ...
+
+    def moment(self) -> Nanos: ...
+
+    def sent(self, message: Message) -> None: ...
 
 
 class Actor:
@@ -55,7 +68,7 @@ class Actor:
         slow: True if writes reach the disk only when ``sync`` is called.
     """
 
-    def __init__(self, world: DirectedWorld, node: NodeId, disk: DurableState) -> None:
+    def __init__(self, world: ActorsWorld, node: NodeId, disk: DurableState) -> None:
         self.world = world
         self.node = node
         self.disk = disk

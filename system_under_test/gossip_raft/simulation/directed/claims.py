@@ -13,22 +13,22 @@ claim waiting NODE N         at most N requests of clients wait at NODE for an a
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
 
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import TranscriptError
 
-if TYPE_CHECKING:
-    from hearsay.system_under_test.gossip_raft.simulation.directed.world import DirectedWorld
 
-
-def broken_claim(words: list[str], world: DirectedWorld) -> str | None:
+def broken_claim(
+    words: list[str], up: Mapping[str, Status], waiting_at: Callable[[str], int]
+) -> str | None:
     """Return why the claim does not hold, or ``None`` if it does.
+
+    ``up`` has the status of each running node; ``waiting_at`` counts a node's open requests.
 
     Raises:
         TranscriptError: There is no such claim.
     """
-    up = _those_up(world)
     leaders = [node for node, status in up.items() if status.role == "leader"]
     match words:
         case ["leader", node]:
@@ -48,21 +48,13 @@ def broken_claim(words: list[str], world: DirectedWorld) -> str | None:
         case ["converged"]:
             return _not_converged(up, leaders)
         case ["waiting", node, number]:
-            waiting = _waiting(world, node)
+            waiting = waiting_at(node)
             return f"{waiting} requests wait at {node}" if waiting > int(number) else None
         case _:
             raise TranscriptError(f"unknown claim: {' '.join(words)}")
 
 
-def _those_up(world: DirectedWorld) -> dict[str, Status]:
-    return {
-        name: actor.host.node.status
-        for name, actor in world.actors.items()
-        if actor.host is not None
-    }
-
-
-def _not_converged(up: dict[str, Status], leaders: list[str]) -> str | None:
+def _not_converged(up: Mapping[str, Status], leaders: list[str]) -> str | None:
     if len(leaders) != 1:
         return f"led by {_names(leaders)}"
     leading = up[leaders[0]]
@@ -75,12 +67,6 @@ def _not_converged(up: dict[str, Status], leaders: list[str]) -> str | None:
         if behind or status.leader != leaders[0]:
             return f"{name} has not converged with {leaders[0]}"
     return None
-
-
-def _waiting(world: DirectedWorld, node: str) -> int:
-    answered = {(heard.message.target, heard.message.request) for heard in world.answered}
-    asked = [heard.message for heard in world.asked if heard.message.target == node]
-    return sum((message.source, message.request) not in answered for message in asked)
 
 
 def _names(nodes: list[str]) -> str:

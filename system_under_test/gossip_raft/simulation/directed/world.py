@@ -465,8 +465,14 @@ class DirectedWorld:
 
     # --- inspection ------------------------------------------------------------
 
+    def _waiting_at(self, node: str) -> int:
+        answered = {(heard.message.target, heard.message.request) for heard in self.answered}
+        asked = [heard.message for heard in self.asked if heard.message.target == node]
+        return sum((message.source, message.request) not in answered for message in asked)
+
     def _do_claim(self, words: list[str]) -> None:
-        broken = broken_claim(words, self)
+        up = {str(name): one.host.node.status for name, one in self.actors.items() if one.host}
+        broken = broken_claim(words, up, self._waiting_at)
         if broken is not None:
             self.complaints.append(broken)
             self._lines.append(f"broken: {broken}")

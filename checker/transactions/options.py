@@ -1,0 +1,51 @@
+"""The options of a check of transactions: the kind of history, the models, and assumptions."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from types import MappingProxyType
+from typing import Final
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryKind:
+    """A kind of transactional history.
+
+    Attributes:
+        lists: True if reads return lists, and each write appends one element.
+        closed: True if every write is in the history. If not, a value that nobody wrote is not an
+            anomaly, since it may come from elsewhere.
+    """
+
+    lists: bool
+    closed: bool
+
+
+WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
+    {
+        "append": HistoryKind(lists=True, closed=True),
+        "list-append": HistoryKind(lists=True, closed=True),
+        "wr": HistoryKind(lists=False, closed=True),
+        "rw-register": HistoryKind(lists=False, closed=False),
+    }
+)
+"""The kind of history for each workload name.
+
+A read of a value that nobody wrote is an anomaly, except in "rw-register", where Elle accepts it.
+"""
+
+
+DEFAULT_MODELS: Final = ("strict-serializable",)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyAssumptions:
+    """Assumptions about each key by itself.
+
+    ``sequential_keys``: all processes see the key's values in the same order.
+    ``linearizable_keys``: that order also agrees with real time.
+    """
+
+    sequential_keys: bool = False
+    linearizable_keys: bool = False
