@@ -1,8 +1,8 @@
 """The events that a consensus node records, in the order of its own steps.
 
-This is the file format between systems and the checkers of Raft's invariants.  Systems write it
-without importing this module, so any implementation of Raft can use it.  Only the order within one
-node is trusted, never the clocks of different nodes.
+This is the file format between systems and the checkers of Raft's invariants.  The built-in
+nodes use these classes; any other implementation of Raft can write the lines.  Only the order
+within one node is trusted, never the clocks of different nodes.
 
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
 written before its effect becomes visible outside the node, and a "persisted" event only after the
@@ -11,9 +11,12 @@ disk has confirmed the write.
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from msgspec import Struct
+
+UNSTAMPED: Final = 0
+"""The time ``at`` of an event that is not recorded yet: its recorder reads the clock."""
 
 
 class TraceEvent(Struct, frozen=True, tag_field="type"):

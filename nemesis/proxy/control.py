@@ -6,14 +6,13 @@ import asyncio
 import random
 import socket
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Final, Self, TypeAlias, assert_never
 
 from hearsay.histories.quantities import format_count
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.proxy.connection import Address
-from hearsay.nemesis.proxy.evidence import evidence_of, summary
 from hearsay.nemesis.proxy.gate import Gate, LinkCounts
 from hearsay.nemesis.proxy.listener import Listener
 from hearsay.nemesis.proxy.messages import Multiplexed
@@ -32,6 +31,7 @@ from hearsay.system_under_test.conditions import (
     Throttled,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
+from hearsay.system_under_test.evidence import evidence_of, summary
 
 CUT: Final = Cut()
 UNDER_WAY_S: Final = 0.5
@@ -244,7 +244,7 @@ class ProxyLayer:
             self._end([self._gate(link) for link in sorted(wanted)], condition)
         after = self._snapshots(wanted)
         since = [after[link] - imposed.before[link] for link in sorted(wanted)]
-        return evidence_of(condition, since)
+        return evidence_of(condition, [asdict(counts) for counts in since])
 
     async def reset(self, links: Collection[Link]) -> Evidence:
         """Reset all connections that use any of ``links``, so that both sides notice at once.
@@ -272,7 +272,7 @@ class ProxyLayer:
         for proxy in proxies:
             proxy.mend()
         before, self._healed = self._healed, self._snapshots(self._gates)
-        return summary([self._healed[link] - before[link] for link in before])
+        return summary([asdict(self._healed[link] - before[link]) for link in before])
 
     def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
         for gate in gates:

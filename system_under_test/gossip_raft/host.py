@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, assert_never
 
+from hearsay.histories.cluster.trace import UNSTAMPED, Stopped
 from hearsay.system_under_test.gossip_raft.core.messages import ClientRequest, Message, Unavailable
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, Record
 from hearsay.system_under_test.gossip_raft.core.requests.admission import after_waiting, bytes_held
-from hearsay.system_under_test.gossip_raft.core.trace import Stopped
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     Entry,
@@ -211,7 +211,7 @@ class Host:
 
     def _end(self, reason: str) -> None:
         self._node = None
-        self._recorder.record((Stopped(reason=reason),))
+        self._recorder.record((Stopped(UNSTAMPED, reason=reason),))
 
     def _durable(self) -> None:
         if self._node is not None:  # Otherwise the host was stopped during the sync.

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.names import Nanos
 
@@ -75,4 +75,4 @@ class Storage(Protocol):
 class Recorder(Protocol):
     """Stores a node's trace events, so that they survive a crash of the node's process."""
 
-    def record(self, events: tuple[TraceEvent, ...]) -> None: ...
+    def record(self, events: tuple[NodeEvent, ...]) -> None: ...

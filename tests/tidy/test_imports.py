@@ -21,6 +21,8 @@ PROCESSES = "hearsay.system_under_test.processes"
 CONTROL = "hearsay.system_under_test.control"
 MACHINE = "hearsay.system_under_test.machine"
 WRONG_CLOCK = "hearsay.system_under_test.wrong_clock"
+EVIDENCE = "hearsay.system_under_test.evidence"
+TRACE = "hearsay.histories.cluster.trace"
 CONDITIONS = "hearsay.system_under_test.conditions"
 RUNTIME = "hearsay.system_under_test.gossip_raft.runtime"
 SIMULATION = "hearsay.system_under_test.gossip_raft.simulation"
@@ -43,6 +45,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     MACHINE: frozenset({NAMES, "msgspec"}),
     WRONG_CLOCK: frozenset({NAMES, MACHINE}),
     CONTROL: frozenset({NAMES, CONDITIONS, MACHINE}),
+    EVIDENCE: frozenset({CONDITIONS, CONTROL, "hearsay.histories.quantities"}),
     CONDITIONS: frozenset({NAMES, "msgspec"}),
     RUNTIME: frozenset(
         {PROCESSES, CORE, PORTS, HOST, CONTROL, MACHINE, WRONG_CLOCK, MUTANTS, "hearsay.protos"}
@@ -50,10 +53,10 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     | frozenset({"grpc", "google.protobuf", "msgspec", "starlette", "uvicorn"})
     | frozenset({"cryptography", "grpc_health", "grpc_reflection", "prometheus_client"}),
     SIMULATION: frozenset({CORE, PORTS, HOST, CONTROL, CONDITIONS, MACHINE, WRONG_CLOCK})
-    | frozenset({"msgspec"}),
+    | frozenset({EVIDENCE, "msgspec"}),
     MUTANTS: frozenset({CORE, PORTS, "msgspec"}),
-    DIRECTED: frozenset({CORE, PORTS, HOST, MUTANTS}),
-    "hearsay.nemesis": frozenset({"hpack", "hyperframe"})
+    DIRECTED: frozenset({CORE, PORTS, HOST, MUTANTS, "msgspec"}),
+    "hearsay.nemesis": frozenset({EVIDENCE, "hpack", "hyperframe"})
     | frozenset({CONTROL, CONDITIONS, MACHINE, NAMES, "hearsay.histories", "msgspec"}),
     "hearsay.workloads": frozenset({"hearsay.histories", "hearsay.checker"}),
     "hearsay.protos": frozenset({"grpc", "grpc_tools", "google.protobuf"}),
@@ -156,7 +159,8 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     rule = max((p for p in MAY_IMPORT if _under(module, p)), key=len)
     allowed = MAY_IMPORT[rule] | {rule} | PURE_STANDARD_LIBRARY
     if _under(module, "hearsay.system_under_test"):
-        allowed |= {NAMES}
+        # The format of traces is the one thing that nodes share with their checkers.
+        allowed |= {NAMES, TRACE}
     else:
         allowed |= {"hearsay.mistakes"}  # Whoever calls a user's code must be able to blame it.
     allowed |= SHELL_LIBRARY.get(module, frozenset())

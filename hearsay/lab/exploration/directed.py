@@ -12,8 +12,7 @@ from math import inf
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Invalid
-from hearsay.lab.simulated.traces import node_events
-from hearsay.system_under_test.gossip_raft.core import trace
+from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     Consistency,
@@ -73,7 +72,7 @@ def findings(world: DirectedWorld) -> tuple[str, ...]:
 
 
 def _broken_invariants(world: DirectedWorld) -> Iterator[str]:
-    traces = {name: node_events(actor.trace) for name, actor in world.actors.items()}
+    traces = {name: actor.trace for name, actor in world.actors.items()}
     verdict = check_traces(traces, budget=Budget())
     if isinstance(verdict, Invalid):
         for anomaly in verdict.anomalies:
@@ -82,7 +81,7 @@ def _broken_invariants(world: DirectedWorld) -> Iterator[str]:
 
 def _violations(world: DirectedWorld) -> Iterator[str]:
     for actor in world.actors.values():
-        for _, event in actor.trace:
+        for event in actor.trace:
             if isinstance(event, trace.Stopped) and event.reason.startswith("invariant violated"):
                 yield event.reason
 

@@ -25,7 +25,6 @@ from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
 from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.executor import SimulatedRun
-from hearsay.lab.simulated.traces import node_events
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
@@ -211,7 +210,7 @@ def simulate(
     return Simulated(
         plan=plan,
         events=run.events,
-        traces={node: node_events(trace) for node, trace in cluster.traces.items()},
+        traces={str(node): trace for node, trace in cluster.traces.items()},
         problem=run.problem,
         steps=cluster.scheduler.events,
         time=Nanos(cluster.scheduler.now),

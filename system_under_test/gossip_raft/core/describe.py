@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import assert_never
 
-from hearsay.system_under_test.gossip_raft.core import trace
+from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
@@ -282,7 +282,7 @@ def effect(e: Effect) -> str:
             assert_never(e)
 
 
-def event(e: trace.TraceEvent) -> str:
+def event(e: trace.NodeEvent) -> str:
     match e:
         case trace.Booted(incarnation=incarnation, term=term, last_index=last_index):
             vote, last = e.vote or "-", f"{e.last_term}/{last_index}"

@@ -5,6 +5,13 @@ from __future__ import annotations
 import random
 from typing import assert_never
 
+from hearsay.histories.cluster.trace import (
+    UNSTAMPED,
+    Applied,
+    NodeEvent,
+    PositionTold,
+    VoteTold,
+)
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.changes import Changes
@@ -57,12 +64,6 @@ from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
-from hearsay.system_under_test.gossip_raft.core.trace import (
-    Applied,
-    PositionTold,
-    TraceEvent,
-    VoteTold,
-)
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
     DurableState,
@@ -218,6 +219,7 @@ class Node:
         state.note_applied(entry, digest)
         state.outbox.decided.append(
             Applied(
+                UNSTAMPED,
                 index=entry.index,
                 term=entry.term,
                 digest=digest,
@@ -301,7 +303,7 @@ class Node:
         self._handed_over = snapshot.position.index
 
     def _sealed(
-        self, sends: list[tuple[str, RequestId, Body]], sent_claims: list[TraceEvent]
+        self, sends: list[tuple[str, RequestId, Body]], sent_claims: list[NodeEvent]
     ) -> tuple[Message, ...]:
         """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
@@ -316,7 +318,7 @@ class Node:
             body = sent
             if type(body) is Vote and body.granted and not body.pre_vote:
                 if (term, state.vote) == (body.term, target):
-                    sent_claims.append(VoteTold(term=term, candidate=NodeId(target)))
+                    sent_claims.append(VoteTold(UNSTAMPED, term=term, candidate=NodeId(target)))
                 else:
                     # The term or vote changed before this vote was durable, so it was never given.
                     body = Vote(term=body.term, granted=False, pre_vote=False)
@@ -331,7 +333,7 @@ class Node:
         if has_departed and (term, last) != self._claimed:
             self._claimed = (term, last)
             sent_claims.insert(
-                0, PositionTold(term=term, last_term=last.term, last_index=last.index)
+                0, PositionTold(UNSTAMPED, term=term, last_term=last.term, last_index=last.index)
             )
         return tuple(messages)
 

@@ -7,8 +7,8 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from hearsay.histories.cluster.trace import NodeEvent, Persisted
 from hearsay.system_under_test.gossip_raft.core.messages import Message
-from hearsay.system_under_test.gossip_raft.core.trace import Persisted, TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     Entry,
@@ -23,7 +23,7 @@ from hearsay.system_under_test.names import Nanos
 class Record(Struct, frozen=True):
     """An effect: write these trace events before going on."""
 
-    events: tuple[TraceEvent, ...]
+    events: tuple[NodeEvent, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +73,10 @@ class Ready(Struct, frozen=True):
     """
 
     wake_at: Nanos
-    decided: tuple[TraceEvent, ...] = ()
+    decided: tuple[NodeEvent, ...] = ()
     persist: Persist | None = None
     persisted: Persisted | None = None
-    sent_claims: tuple[TraceEvent, ...] = ()
+    sent_claims: tuple[NodeEvent, ...] = ()
     messages: tuple[Message, ...] = ()
     committed: tuple[Entry, ...] = ()
 

@@ -10,6 +10,21 @@ import random
 from collections.abc import Callable, Iterable
 from enum import Enum
 
+from hearsay.histories.cluster.trace import (
+    UNSTAMPED,
+    Appended,
+    Booted,
+    Committed,
+    MembershipChanged,
+    NodeEvent,
+    Persisted,
+    RoleChanged,
+    SnapshotInstalled,
+    SnapshotTaken,
+    TermAdopted,
+    Truncated,
+    Voted,
+)
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.log.digest import (
     chain,
@@ -22,20 +37,6 @@ from hearsay.system_under_test.gossip_raft.core.log.membership import Membership
 from hearsay.system_under_test.gossip_raft.core.messages import Body
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.trace import (
-    Appended,
-    Booted,
-    Committed,
-    MembershipChanged,
-    Persisted,
-    RoleChanged,
-    SnapshotInstalled,
-    SnapshotTaken,
-    TermAdopted,
-    TraceEvent,
-    Truncated,
-    Voted,
-)
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     Entry,
@@ -71,8 +72,8 @@ class Outbox:
     """
 
     def __init__(self, incarnation: Incarnation) -> None:
-        self.decided: list[TraceEvent] = []
-        self.sent_claims: list[TraceEvent] = []
+        self.decided: list[NodeEvent] = []
+        self.sent_claims: list[NodeEvent] = []
         self.sends: list[tuple[str, RequestId, Body]] = []
         self.begin(incarnation)
 
@@ -165,6 +166,7 @@ class NodeState:
         self._in_flight: Position | None = None
         self.outbox.decided.append(
             Booted(
+                UNSTAMPED,
                 incarnation=self.incarnation,
                 term=self.term,
                 vote=self.vote,
@@ -207,7 +209,7 @@ class NodeState:
         self.term = term
         self.vote = None
         self.is_unsaved = True
-        self.outbox.decided.append(TermAdopted(term=term))
+        self.outbox.decided.append(TermAdopted(UNSTAMPED, term=term))
         self.become(role, leader=None)
 
     def become(self, role: Role, leader: NodeId | None) -> None:
@@ -216,7 +218,7 @@ class NodeState:
         if role is not self.role:
             self.role = role
             self.leads = role is Role.LEADER
-            self.outbox.decided.append(RoleChanged(role=role.value, term=self.term))
+            self.outbox.decided.append(RoleChanged(UNSTAMPED, role=role.value, term=self.term))
         if led and not self.leads:
             for ended in self.when_leadership_ends:
                 ended()
@@ -225,7 +227,7 @@ class NodeState:
         if self.vote != candidate:
             self.vote = candidate
             self.is_unsaved = True
-            self.outbox.decided.append(Voted(term=self.term, candidate=candidate))
+            self.outbox.decided.append(Voted(UNSTAMPED, term=self.term, candidate=candidate))
 
     # --- log -------------------------------------------------------------------
 
@@ -242,7 +244,7 @@ class NodeState:
         if self._unsaved_from is None:
             self._unsaved_from = entry.index
         self.outbox.decided.append(
-            Appended(index=entry.index, term=entry.term, digest=entry_digest(entry))
+            Appended(UNSTAMPED, index=entry.index, term=entry.term, digest=entry_digest(entry))
         )
         if self.memberships.append(entry):
             self._note_membership()
@@ -269,7 +271,7 @@ class NodeState:
         earlier = self._truncate_from
         self._truncate_from = start if earlier is None else min(start, earlier)
         self.is_unsaved = True
-        self.outbox.decided.append(Truncated(from_index=start))
+        self.outbox.decided.append(Truncated(UNSTAMPED, from_index=start))
         if self.memberships.truncate(keep.index):
             self._note_membership()
 
@@ -283,7 +285,9 @@ class NodeState:
     def _note_membership(self) -> None:
         self._meet(self.memberships.in_force)
         self.outbox.decided.append(
-            MembershipChanged(index=self.memberships.since, voters=self.membership.voters)
+            MembershipChanged(
+                UNSTAMPED, index=self.memberships.since, voters=self.membership.voters
+            )
         )
         for changed in self.when_membership_changes:
             changed()
@@ -308,7 +312,7 @@ class NodeState:
         )
         snapshot = Snapshot(position, digest, membership, image)
         self.outbox.decided.append(
-            SnapshotTaken(position.index, position.term, digest, image_digest(image))
+            SnapshotTaken(UNSTAMPED, position.index, position.term, digest, image_digest(image))
         )
         self._replace_snapshot(snapshot)
 
@@ -329,7 +333,11 @@ class NodeState:
             )
         self.outbox.decided.append(
             SnapshotInstalled(
-                position.index, position.term, snapshot.log_digest, image_digest(snapshot.image)
+                UNSTAMPED,
+                position.index,
+                position.term,
+                snapshot.log_digest,
+                image_digest(snapshot.image),
             )
         )
         if self.rules.keeps_log(position, self.log.found_at(position.index)):
@@ -406,7 +414,9 @@ class NodeState:
         if reached > self.commit:
             self.commit = reached
             term = self.log[reached].term
-            self.outbox.decided.append(Committed(reached, term, leader_term, learned_from))
+            self.outbox.decided.append(
+                Committed(UNSTAMPED, reached, term, leader_term, learned_from)
+            )
 
     # --- disk ------------------------------------------------------------------
 
@@ -437,7 +447,9 @@ class NodeState:
     def persisted_event(self) -> Persisted:
         """Return the event to record once the write from ``take_persist`` is durable."""
         last = self.log.last
-        return Persisted(term=self.term, vote=self.vote, last_term=last.term, last_index=last.index)
+        return Persisted(
+            UNSTAMPED, term=self.term, vote=self.vote, last_term=last.term, last_index=last.index
+        )
 
     def persisted(self) -> None:
         assert self._in_flight is not None, "persisted() was called, but no write is under way"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refusing
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Moment
 from hearsay.system_under_test.gossip_raft.core.client_session import (
@@ -28,7 +29,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     TransferLeadership,
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, InvariantViolation
 from hearsay.system_under_test.gossip_raft.ports import Storage, SyncFailed
 from hearsay.system_under_test.gossip_raft.simulation import administrator
@@ -43,7 +43,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import (
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Scheduler
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions, SimulatedDisk
 from hearsay.system_under_test.machine import ClockCondition, DiskCondition, Full
-from hearsay.system_under_test.names import MS, Nanos, NodeId
+from hearsay.system_under_test.names import MS, NodeId
 
 READMISSION_MAX_NS: Final = 15_000 * MS
 FINISH_MAX_NS: Final = 3_000 * MS
@@ -55,8 +55,8 @@ STARTS_TWICE: Final = 50
 Their probability, ``WorldOptions.rare``, is tuned for messages. Nodes start so seldom that without
 this factor hardly any run would have such a crash.
 """
-Trace = list[tuple[Nanos, TraceEvent]]
-"""The trace of one node across restarts: (true virtual time, event) pairs in recorded order."""
+Trace = list[NodeEvent]
+"""The trace of one node across restarts: its events in order, with the true virtual time."""
 STREAM = Callable[[str], random.Random]
 """A function that returns an independent random stream for each name."""
 

@@ -6,13 +6,15 @@ import random
 from collections.abc import Callable
 from typing import Any, Final
 
+from msgspec import structs
+
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.ports import Storage
@@ -43,7 +45,7 @@ class Life:
         clock: SimulatedClock,
         network: SimulatedNetwork,
         disk: SimulatedDisk,
-        trace: list[tuple[Nanos, TraceEvent]],
+        trace: list[NodeEvent],
         rng: random.Random,
         rules: Rules,
         wrap_storage: Callable[[Storage], Storage],
@@ -166,11 +168,11 @@ class Life:
         if self.alive and (self._crash_before is None or self._survives(Moment.SEND)):
             self._transmit(message)
 
-    def record(self, events: tuple[TraceEvent, ...]) -> None:
+    def record(self, events: tuple[NodeEvent, ...]) -> None:
         if self.alive:
             at = self._scheduler.now
             for event in events:
-                self._trace.append((at, event))
+                self._trace.append(structs.replace(event, at=at))
 
     def load(self) -> DurableState:
         return self._disk.load()

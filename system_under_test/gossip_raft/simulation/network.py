@@ -20,10 +20,10 @@ from hearsay.system_under_test.conditions import (
     fate_of_request,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
+from hearsay.system_under_test.evidence import evidence_of, summary
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.messages import FROM_CLIENTS, Message, PulledEntries
 from hearsay.system_under_test.gossip_raft.core.types import RequestId
-from hearsay.system_under_test.gossip_raft.simulation.evidence import evidence_of, summary
 from hearsay.system_under_test.gossip_raft.simulation.priorities import Priorities, PriorityOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import (
     FAIR,
@@ -349,7 +349,7 @@ class SimulatedNetwork:
             for route in self._of(links):
                 self._resume(route, route.lift(condition))
             self._watch(links)
-        return evidence_of(condition, imposed.before, self._counted(wanted))
+        return evidence_of(condition, _since(imposed.before, self._counted(wanted)))
 
     def heal(self) -> str:
         """Lift all conditions; return a summary such as "dropped 812 messages".
@@ -364,7 +364,7 @@ class SimulatedNetwork:
             route.watch(False)
         self._unanswered.clear()
         before, self._healed = self._healed, self._counted(self._links)
-        return summary(before, self._healed)
+        return summary(_since(before, self._healed))
 
     def forget(self, client: str) -> None:
         """Forget ``client``, which is gone, and its connections."""
@@ -437,3 +437,9 @@ def _limited(deliver: Deliver, bytes_max: int) -> Deliver:
             deliver(message)
 
     return deliver_small
+
+
+def _since(
+    before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]
+) -> list[Counter[str]]:
+    return [counts - before[link] for link, counts in after.items()]

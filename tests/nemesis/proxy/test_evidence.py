@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 import pytest
 
-from hearsay.nemesis.proxy.evidence import evidence_of
 from hearsay.nemesis.proxy.gate import LinkCounts
 from hearsay.system_under_test.conditions import (
     Condition,
@@ -21,6 +22,7 @@ from hearsay.system_under_test.conditions import (
     Throttled,
 )
 from hearsay.system_under_test.control import UNMET
+from hearsay.system_under_test.evidence import evidence_of
 from hearsay.system_under_test.names import Nanos
 
 NANOS = Nanos(5)
@@ -54,9 +56,9 @@ QUIET = LinkCounts(bytes_passed=812, connections_opened=3)
 def test_a_condition_took_effect_if_what_it_does_was_done(
     condition: Condition, did: LinkCounts
 ) -> None:
-    assert evidence_of(condition, [QUIET, did]).effect
-    assert evidence_of(condition, [QUIET]) == UNMET
+    assert evidence_of(condition, [asdict(QUIET), asdict(did)]).effect
+    assert evidence_of(condition, [asdict(QUIET)]) == UNMET
 
 
 def test_a_condition_without_effect_does_not_tell_what_other_faults_did() -> None:
-    assert evidence_of(SlowClose(NANOS), [LinkCounts(bytes_dropped=61)]) == UNMET
+    assert evidence_of(SlowClose(NANOS), [{"bytes_dropped": 61}]) == UNMET

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hearsay.checker.raft.findings import Invariant
+from hearsay.histories.cluster import trace
 from hearsay.lab.exploration.directed import ASSERTION
 from hearsay.lab.exploration.exhaustive.rest import (
     Number,
@@ -19,7 +20,6 @@ from hearsay.lab.exploration.exhaustive.rest import (
     number_of,
     request_for,
 )
-from hearsay.system_under_test.gossip_raft.core import trace
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
@@ -278,7 +278,7 @@ class Participant:
         else:
             self._storage.persist(persist, durable)
 
-    def record(self, events: tuple[trace.TraceEvent, ...]) -> None:
+    def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         for event in events:
             if type(event) is trace.RoleChanged:
                 self._role = event.role

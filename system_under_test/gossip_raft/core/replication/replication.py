@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from hearsay.histories.cluster.trace import UNSTAMPED, PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.config import Shape
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.gossip.round_trips import RoundTrips
@@ -31,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
     choose_within_limits,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
-from hearsay.system_under_test.gossip_raft.core.trace import PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.types import (
     NEVER,
     LogIndex,
@@ -143,7 +143,9 @@ class Puller:
             self._denied.clear()  # Whatever was wrong with these sources may be over in a new term.
         if self._pull is not None:
             if state.now >= self._pull.deadline:
-                state.outbox.decided.append(PullFailed(self._pull.source, answered=False))
+                state.outbox.decided.append(
+                    PullFailed(UNSTAMPED, self._pull.source, answered=False)
+                )
                 self._deny(self._pull.source)
             elif self._overtaken(self._pull.source):
                 self._pull = None
@@ -176,7 +178,7 @@ class Puller:
         state, config = self._state, self._state.config
         if source != self._recorded_source:
             self._recorded_source = source
-            state.outbox.decided.append(SourceChosen(source))
+            state.outbox.decided.append(SourceChosen(UNSTAMPED, source))
         wait, patience = config.pull_wait_ns, None
         commit = state.commit_point_at_departure
         body: PullEntries | PullSnapshot = PullEntries(
@@ -247,7 +249,9 @@ class Puller:
         if not self._take_answer(message):
             return
         if not state.rules.may_truncate(state.log.last, mismatch.last):
-            state.outbox.decided.append(PullFailed(NodeId(message.source), answered=True))
+            state.outbox.decided.append(
+                PullFailed(UNSTAMPED, NodeId(message.source), answered=True)
+            )
             self._deny(NodeId(message.source))  # The source is behind: do not truncate (D2).
             return
         keep = common_point(state.log.runs, mismatch.runs)

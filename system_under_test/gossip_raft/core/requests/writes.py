@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hearsay.histories.cluster.trace import UNSTAMPED, Answered
 from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -22,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.core.requests.admission import (
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
-from hearsay.system_under_test.gossip_raft.core.trace import Answered
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     Entry,
@@ -201,6 +201,7 @@ class Writes:
         if isinstance(answer, Results):
             outbox.sent_claims.append(
                 Answered(
+                    UNSTAMPED,
                     index=answer.position.index,
                     term=answer.position.term,
                     client=waiter.session.client,

@@ -4,26 +4,18 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, get_args
+from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.ports import Clock
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 
 _ENCODER: Final = msgspec.json.Encoder()
-_SHAPES: Final[dict[type[TraceEvent], tuple[str, tuple[str, ...]]]] = {
-    event: (
-        re.sub(r"(?<!^)(?=[A-Z])", "_", event.__name__).lower(),
-        event.__struct_fields__,
-    )
-    for event in get_args(TraceEvent)
-}
-"""Maps each class of trace event to its JSON tag and its field names."""
 
 
 class TraceRecorder:
@@ -57,7 +49,7 @@ class TraceRecorder:
         except OSError as error:
             raise StorageError(f"{file}: {error.strerror}") from error
 
-    def record(self, events: tuple[TraceEvent, ...]) -> None:
+    def record(self, events: tuple[NodeEvent, ...]) -> None:
         """Append ``events`` to the trace, all with the same time stamp.
 
         Raises:
@@ -65,7 +57,7 @@ class TraceRecorder:
                 then not carry out the effects that the events describe.
         """
         at = self._clock.now()
-        lines = b"".join(_line(event, at) for event in events)
+        lines = _ENCODER.encode_lines([replace(event, at=at) for event in events])
         try:
             self._write(lines)
         except StorageError as error:
@@ -89,14 +81,6 @@ class TraceRecorder:
 
     def close(self) -> None:
         os.close(self._file)
-
-
-def _line(event: TraceEvent, at: int) -> bytes:
-    tag, names = _SHAPES[type(event)]
-    line: dict[str, object] = {"type": tag, "at": at}
-    for name in names:
-        line[name] = getattr(event, name)
-    return _ENCODER.encode(line) + b"\n"
 
 
 def _cut_unfinished_line(file: int) -> None:

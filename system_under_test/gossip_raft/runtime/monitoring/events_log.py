@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from hearsay.system_under_test.gossip_raft.core.trace import RoleChanged, Stopped, TraceEvent
+from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, Stopped
 from hearsay.system_under_test.gossip_raft.ports import Recorder
 
 log = logging.getLogger(__name__)
@@ -16,7 +16,7 @@ class LoggedRecorder:
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder
 
-    def record(self, events: tuple[TraceEvent, ...]) -> None:
+    def record(self, events: tuple[NodeEvent, ...]) -> None:
         self._recorder.record(events)
         for event in events:
             match event:

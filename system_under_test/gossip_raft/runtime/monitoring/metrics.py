@@ -13,6 +13,7 @@ from typing import Final
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.exposition import generate_latest
 
+from hearsay.histories.cluster.trace import Appended, NodeEvent, RoleChanged
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Digest,
     Message,
@@ -20,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Status,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.trace import Appended, RoleChanged, TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.ports import Clock, Network, Recorder, Storage
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -110,7 +110,7 @@ class NodeMetrics:
                 if known.node in peers:
                     self._hear_of(known)
 
-    def recorded(self, event: TraceEvent) -> None:
+    def recorded(self, event: NodeEvent) -> None:
         self._events.labels(type(event).__name__).inc()
         match event:
             case RoleChanged(role=role):
@@ -173,7 +173,7 @@ class MeteredRecorder:
         self._recorder = recorder
         self._metrics = metrics
 
-    def record(self, events: tuple[TraceEvent, ...]) -> None:
+    def record(self, events: tuple[NodeEvent, ...]) -> None:
         self._recorder.record(events)
         for event in events:
             self._metrics.recorded(event)

@@ -8,7 +8,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
 
-from hearsay.system_under_test.gossip_raft.core import describe, trace
+from msgspec import structs
+
+from hearsay.histories.cluster import trace
+from hearsay.system_under_test.gossip_raft.core import describe
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Heartbeat,
@@ -18,13 +22,12 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     InvariantViolation,
     LogIndex,
 )
-from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
@@ -78,7 +81,7 @@ class Actor:
         self.damaged: LogIndex | None = None
         self.sync_fails = False
         self.slow = False
-        self.trace: list[tuple[Nanos, trace.TraceEvent]] = []
+        self.trace: list[trace.NodeEvent] = []
         self.host: Host | None = None
         self._wake: Callable[[], None] = lambda: None
         self._life = 0
@@ -153,10 +156,10 @@ class Actor:
             self.world.say(f"  -> {text}", chatter=chatter)
             self.world.sent(message)
 
-    def record(self, events: tuple[trace.TraceEvent, ...]) -> None:
+    def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         if self.host is None:
             return
-        self.trace.extend((self.world.moment(), event) for event in events)
+        self.trace.extend(structs.replace(event, at=self.world.moment()) for event in events)
         shown = [e for e in events if self.world.verbose or not isinstance(e, SELF_EVIDENT)]
         if shown:
             self.world.say("  " + "; ".join(map(describe.event, shown)))

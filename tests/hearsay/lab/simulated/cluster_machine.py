@@ -18,7 +18,6 @@ from hearsay.histories.strategies import calls
 from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.simulated.run import CORRECT
-from hearsay.lab.simulated.traces import node_events
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
@@ -115,7 +114,7 @@ class ClusterMachine(RuleBasedStateMachine):
         new = []
         for node, trace in self.cluster.traces.items():
             since, self.watched[node] = self.watched.get(node, 0), len(trace)
-            new += [(event.at, node, event) for event in node_events(trace[since:])]
+            new += [(event.at, node, event) for event in trace[since:]]
         for _, node, event in sorted(new, key=lambda item: item[0]):
             self.monitor.feed(node, event)
         assert not self.monitor.anomalies()

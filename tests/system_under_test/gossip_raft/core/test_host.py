@@ -8,7 +8,8 @@ from collections.abc import Callable
 import pytest
 from msgspec import structs
 
-from hearsay.system_under_test.gossip_raft.core import trace
+from hearsay.histories.cluster import trace
+from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Heartbeat, Message, PutEntries
 from hearsay.system_under_test.gossip_raft.core.node import Node
@@ -32,7 +33,7 @@ class Ports:
 
     def __init__(self) -> None:
         self.done: list[str] = []
-        self.events: list[trace.TraceEvent] = []
+        self.events: list[trace.NodeEvent] = []
         self.persists: list[Persist] = []
         self.syncs: list[Callable[[], None]] = []
         self.time = Nanos(0)
@@ -51,7 +52,7 @@ class Ports:
             raise OSError("no network")
         self.done.append(f"send {type(message.body).__name__} to {message.target}")
 
-    def record(self, events: tuple[trace.TraceEvent, ...]) -> None:
+    def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         self.events.extend(events)
         self.done.append(f"record {' '.join(type(event).__name__ for event in events)}")
 
@@ -190,7 +191,9 @@ def test_a_broken_invariant_stops_the_node_for_good(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(Node, "step", break_down)
     host.receive(put(1))
     assert [str(violation) for violation in violations] == ["the log has a hole"]
-    assert ports.events[-1] == trace.Stopped(reason="invariant violated: the log has a hole")
+    assert ports.events[-1] == trace.Stopped(
+        UNSTAMPED, reason="invariant violated: the log has a hole"
+    )
     assert not host.is_running
     ports.done.clear()
     monkeypatch.undo()
@@ -208,7 +211,7 @@ def test_an_error_of_a_port_ends_the_node_and_is_raised() -> None:
     with pytest.raises(OSError, match="no network"):
         ports.wake()
     assert not host.is_running
-    assert ports.events[-1] == trace.Stopped(reason="OSError: no network")
+    assert ports.events[-1] == trace.Stopped(UNSTAMPED, reason="OSError: no network")
 
 
 def test_a_stopped_node_says_so_and_does_nothing_more() -> None:

@@ -11,6 +11,7 @@ import random
 import pytest
 from msgspec import structs
 
+from hearsay.histories.cluster.trace import UNSTAMPED, PositionTold, VoteTold
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import STRANGERS_MAX
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -31,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.trace import PositionTold, VoteTold
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
     ClientId,
@@ -113,7 +113,9 @@ def test_a_position_is_told_once() -> None:
         sent_claims += [
             e for ready in drain(node) for e in ready.sent_claims if isinstance(e, PositionTold)
         ]
-    assert sent_claims == [PositionTold(term=Term(1), last_term=Term(1), last_index=LogIndex(1))]
+    assert sent_claims == [
+        PositionTold(UNSTAMPED, term=Term(1), last_term=Term(1), last_index=LogIndex(1))
+    ]
 
 
 def test_clients_teach_no_terms_and_strangers_enter_no_map() -> None:

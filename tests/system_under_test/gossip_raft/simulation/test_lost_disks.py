@@ -7,7 +7,6 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.lab.simulated.traces import node_events
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Term
@@ -48,7 +47,7 @@ def acknowledged_then_lost(rules: type[Rules], *, unnoticed: bool) -> WatchedClu
 
 
 def judged(cluster: WatchedCluster) -> Verdict:
-    traces = {str(node): node_events(trace) for node, trace in cluster.traces.items()}
+    traces = {str(node): trace for node, trace in cluster.traces.items()}
     return check_traces(traces, budget=Budget())
 
 

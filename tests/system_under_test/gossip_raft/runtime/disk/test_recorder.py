@@ -7,16 +7,17 @@ from typing import get_args
 import msgspec
 import pytest
 
-from hearsay.histories.cluster import trace as documented
-from hearsay.system_under_test.gossip_raft.core import trace
+from hearsay.histories.cluster import trace
+from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Incarnation, LogIndex, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
 from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 from hearsay.system_under_test.names import Nanos, NodeId
 
-EVENTS: tuple[trace.TraceEvent, ...] = (
+EVENTS: tuple[trace.NodeEvent, ...] = (
     trace.Booted(
+        UNSTAMPED,
         incarnation=Incarnation(2),
         term=Term(3),
         vote=None,
@@ -26,23 +27,23 @@ EVENTS: tuple[trace.TraceEvent, ...] = (
         log_digest=2**64 - 1,
         members=(NodeId("n0"), NodeId("n1")),
     ),
-    trace.TermAdopted(Term(4)),
-    trace.RoleChanged("candidate", Term(4)),
-    trace.Voted(Term(4), NodeId("n0")),
-    trace.VoteTold(Term(4), NodeId("n0")),
-    trace.Appended(LogIndex(8), Term(4), 2**63),
-    trace.Truncated(LogIndex(8)),
-    trace.Persisted(Term(4), NodeId("n0"), Term(4), LogIndex(8)),
-    trace.PositionTold(Term(4), Term(4), LogIndex(8)),
-    trace.Committed(LogIndex(8), Term(4), None),
-    trace.Applied(LogIndex(8), Term(4), 1, 2),
-    trace.Answered(LogIndex(8), Term(4), ClientId("c"), 1),
-    trace.Stopped("told to"),
-    trace.SnapshotTaken(LogIndex(8), Term(4), 2**64 - 1, 3),
-    trace.SnapshotInstalled(LogIndex(9), Term(4), 4, 2**64 - 1),
-    trace.MembershipChanged(LogIndex(3), (NodeId("n0"), NodeId("n1"))),
-    trace.SourceChosen(NodeId("n1")),
-    trace.PullFailed(NodeId("n1"), answered=False),
+    trace.TermAdopted(UNSTAMPED, Term(4)),
+    trace.RoleChanged(UNSTAMPED, "candidate", Term(4)),
+    trace.Voted(UNSTAMPED, Term(4), NodeId("n0")),
+    trace.VoteTold(UNSTAMPED, Term(4), NodeId("n0")),
+    trace.Appended(UNSTAMPED, LogIndex(8), Term(4), 2**63),
+    trace.Truncated(UNSTAMPED, LogIndex(8)),
+    trace.Persisted(UNSTAMPED, Term(4), NodeId("n0"), Term(4), LogIndex(8)),
+    trace.PositionTold(UNSTAMPED, Term(4), Term(4), LogIndex(8)),
+    trace.Committed(UNSTAMPED, LogIndex(8), Term(4), None),
+    trace.Applied(UNSTAMPED, LogIndex(8), Term(4), 1, 2),
+    trace.Answered(UNSTAMPED, LogIndex(8), Term(4), ClientId("c"), 1),
+    trace.Stopped(UNSTAMPED, "told to"),
+    trace.SnapshotTaken(UNSTAMPED, LogIndex(8), Term(4), 2**64 - 1, 3),
+    trace.SnapshotInstalled(UNSTAMPED, LogIndex(9), Term(4), 4, 2**64 - 1),
+    trace.MembershipChanged(UNSTAMPED, LogIndex(3), (NodeId("n0"), NodeId("n1"))),
+    trace.SourceChosen(UNSTAMPED, NodeId("n1")),
+    trace.PullFailed(UNSTAMPED, NodeId("n1"), answered=False),
 )
 
 
@@ -50,13 +51,13 @@ def unexpected(error: StorageError) -> None:
     raise AssertionError(error)
 
 
-def read(file: Path) -> list[documented.NodeEvent]:
-    decoder = msgspec.json.Decoder(documented.NodeEvent)
+def read(file: Path) -> list[trace.NodeEvent]:
+    decoder = msgspec.json.Decoder(trace.NodeEvent)
     return [decoder.decode(line) for line in file.read_bytes().splitlines()]
 
 
 def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) -> None:
-    assert {type(event) for event in EVENTS} == set(get_args(trace.TraceEvent))
+    assert {type(event) for event in EVENTS} == set(get_args(trace.NodeEvent))
     recorder = TraceRecorder(tmp_path / "trace.jsonl", MonotonicClock(), unexpected)
     recorder.record(EVENTS)
     recorder.close()
@@ -65,7 +66,7 @@ def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) ->
     assert [type(event).__name__ for event in events] == [type(e).__name__ for e in EVENTS]
     for event, original in zip(events, EVENTS, strict=True):
         assert event.at > 0
-        for name in original.__struct_fields__:
+        for name in original.__struct_fields__[1:]:
             assert getattr(event, name) == getattr(original, name)
 
 
