@@ -16,6 +16,10 @@ from msgspec import Struct
 
 Scalar: TypeAlias = bool | int | float | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
+"""The usual values, which msgspec decodes by itself.
+
+Any result of ``values.freeze`` may stand in their place; ``json_values`` decodes those.
+"""
 
 UNTOLD: Final[Value] = ("untold",)
 """Stands for an answer that a file does not give; see ``CompareAndSet`` and ``Remove``.

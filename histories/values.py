@@ -164,15 +164,15 @@ def _freeze(value: Any, depth: int) -> Any:
 
 def identity(value: object) -> Hashable:
     """Return a key that two frozen values share exactly when they are equal and of one type."""
+    if (kind := type(value)) in _ATOMS:
+        return kind, value
     if isinstance(value, tuple):
-        return tuple(identity(part) for part in value)
-    if type(value) in _ATOMS:
-        return type(value), value
+        return tuple(map(identity, value))
     if isinstance(value, frozenset):
         return frozenset, frozenset(map(identity, value))
     if isinstance(value, dict):
         return dict, frozenset(map(identity, value.items()))
-    return type(value), value
+    return kind, value
 
 
 def value_of(identified: Any) -> Any:

@@ -25,6 +25,7 @@ from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, REGISTERS
 from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.histories.notation import describe_value
+from hearsay.histories.values import value_of
 
 
 def _fixed(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
@@ -101,7 +102,7 @@ def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
     A subclass is another model. The name is that of the class, whatever the object calls itself.
     """
     if type(model) is CasRegister:
-        return CasRegister.name, model.initial[1]
+        return CasRegister.name, value_of(model.initial)
     if type(model) is Counter or type(model) is Text:
         return type(model).name, model.initial
     if type(model) is Semaphore:

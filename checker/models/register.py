@@ -11,8 +11,8 @@ from hearsay.histories.call import UNTOLD, Call, CompareAndSet, Ok, Read, Scalar
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity, same, value_of
 
-RegisterState: TypeAlias = tuple[type, Scalar]
-"""The pair (type, value) that the register holds; the type distinguishes 1 from True."""
+RegisterState: TypeAlias = Hashable
+"""The ``identity`` of the value that the register holds."""
 
 
 class CasRegister(Model[RegisterState]):
@@ -29,7 +29,7 @@ class CasRegister(Model[RegisterState]):
 
     def __init__(self, initial: Scalar = None) -> None:
         """Create a register that holds ``initial`` before the first write."""
-        self.initial: RegisterState = (type(initial), initial)
+        self.initial: RegisterState = identity(initial)
 
     def step(
         self, state: RegisterState, call: Call, outcome: Ok | None
@@ -41,15 +41,15 @@ class CasRegister(Model[RegisterState]):
                     return state
                 return _held(state, "the read answered", outcome.values[0])
             case Write(value=value):
-                return type(value), value
+                return identity(value)
             case CompareAndSet(expected=expected, replacement=replacement):
-                swapped = state == (type(expected), expected)
+                swapped = state == identity(expected)
                 if outcome is not None and outcome.values[0] == UNTOLD:
                     if swapped:
                         return _held(state, "the cas did not find", expected)
                 elif outcome is not None and identity(outcome.values[0]) != state:
                     return _held(state, "the cas found", outcome.values[0])
-                return (type(replacement), replacement) if swapped else state
+                return identity(replacement) if swapped else state
             case _:
                 raise ForeignCall(self.name, call)
 

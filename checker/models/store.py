@@ -79,7 +79,8 @@ class KeyValueStore(Model[StoreState]):
             return
         reads = (micro for micro in call.micro if isinstance(micro, Read))
         for micro, answer in zip(reads, outcome.values, strict=True):
-            for value in answer if isinstance(answer, tuple) else (answer,):
+            # A list may have been appended to, or written as a whole.
+            for value in (*answer, answer) if isinstance(answer, tuple) else (answer,):
                 yield micro.key, identity(value)
 
     def describe(self, state: StoreState) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias
 
-from hearsay.histories.call import Call, Outcome, functions_of
+from hearsay.histories.call import Call, Outcome, StockCall, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 
@@ -57,15 +57,19 @@ class Vocabulary:
     Attributes:
         functions: The names of the calls: "read", "txn" ...
         steps: The names of the steps that a transaction may contain.
+        has_user_calls: True if any call of a user's is allowed.
         fields: The unusual fields of entries that the codec itself reads, or names as left out.
     """
 
     functions: frozenset[str]
     steps: frozenset[str] = frozenset()
+    has_user_calls: bool = False
     fields: frozenset[str] = frozenset()
 
     def knows(self, call: Call) -> bool:
         """Return whether this vocabulary has the function of ``call``, and those of its steps."""
+        if not isinstance(call, StockCall):  # Its function may have the name of a stock call.
+            return self.has_user_calls
         function, *steps = functions_of(call)
         return function in self.functions and self.steps.issuperset(steps)
 

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import pytest
+from msgspec import Struct, structs
 
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
+from hearsay.histories.call import VALUE_FIELDS
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.notation import print_history
 from hearsay.histories.op import FOREVER
+from hearsay.histories.values import freeze
 from tests.histories.test_journal_columns import same_columns, scanned
 
 CORPUS: Final = Path(__file__).parents[2] / "histories" / "corpus"
@@ -38,6 +42,36 @@ def test_the_verdict_is_the_expected_one(path: Path) -> None:
     model = MODELS[path.parent.name](INITIAL.get(path.parent.name))
     verdict = check(history_in(path), model, budget=Budget())
     assert isinstance(verdict, Valid if path.parts[-3] == "linearizable" else Invalid), verdict
+
+
+OPAQUE: Final = {"register", "cas-register", "multi-register", "key-value-store", "list-append"} | {
+    *("set", "queue", "stack", "unordered-queue", "unique-ids", "owned-mutex", "reentrant-mutex")
+}
+"""The models that only compare values."""
+
+DISGUISES: Final[dict[str, Callable[[int], object]]] = {
+    "bytes": lambda number: b"%d" % number,
+    "list": lambda number: [number, [0]],
+    "dict": lambda number: {"n": {number}},
+}
+
+
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize("disguise", DISGUISES)
+def test_the_verdict_does_not_depend_on_the_kind_of_values(disguise: str) -> None:
+    def disguised(part: Any, *, is_value: bool = False) -> Any:
+        if isinstance(part, Struct):
+            named = structs.asdict(part).items()
+            values = {*VALUE_FIELDS, "values"}
+            return type(part)(**{k: disguised(v, is_value=k in values) for k, v in named})
+        if isinstance(part, tuple):
+            return tuple(disguised(each, is_value=is_value) for each in part)
+        return freeze(DISGUISES[disguise](part)) if is_value and type(part) is int else part
+
+    for path in (path for path in FILES if path.parent.name in OPAQUE):
+        model, history = MODELS[path.parent.name](None), history_in(path)
+        verdict = check(History(disguised(history.ops)), model, budget=Budget())
+        assert type(verdict) is type(check(history, model, budget=Budget())), (path, verdict)
 
 
 @pytest.mark.parametrize("path", FILES, ids=named)

@@ -24,6 +24,7 @@ from hearsay.histories import call as stock
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Txn, Write, observes
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.formats.exported import export
 from hearsay.histories.formats.read import read_history
@@ -200,6 +201,13 @@ def test_the_class_that_the_users_code_names_wins_over_a_newer_one(tmp_path: Pat
     read = stored(MIXED, tmp_path)
     assert restore_calls(read, judge).ops[0] == MIXED.ops[0]
     assert restore_calls(read, lambda: Rename).ops[0].call == Rename("a", "b")
+
+
+def test_a_users_read_is_not_known_to_a_stock_codec() -> None:
+    knows = Registers().vocabulary.knows
+    assert knows(stock.Read("k"))
+    assert not knows(Read("k"))
+    assert SHOWN.vocabulary.knows(Read("k"))
 
 
 def test_a_stored_call_without_a_class_is_bad_input() -> None:

@@ -59,8 +59,7 @@ class UserCalls:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        functions = STOCK.functions.union(map(function_name, (*self.classes, *all_classes())))
-        return Vocabulary(functions, STOCK.steps, self._fields)
+        return replace(STOCK, has_user_calls=True, fields=self._fields)
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
         own = [kind for kind in self.classes if kind in set(all_classes())]

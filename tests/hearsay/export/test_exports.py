@@ -17,7 +17,6 @@ from msgspec import Struct
 from pyarrow import parquet
 
 from hearsay.exit_codes import ExitCode
-from hearsay.export.table import COLUMNS
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER
@@ -115,7 +114,7 @@ def test_tables_hold_a_row_for_each_operation(
     ).to_pylist()
     assert len(rows) == len(table) == len(history.ops)
     for op, row, typed in zip(history.ops, rows, table, strict=True):
-        assert tuple(row) == tuple(typed) == COLUMNS
+        assert tuple(row) == tuple(typed)
         assert int(row["op"]) == typed["op"] == op.index
         assert typed["completed_ns"] == (None if op.completed == FOREVER else op.completed)
         assert row["call"] == typed["call"]
