@@ -23,9 +23,8 @@ from hearsay.histories.op import Op
 from hearsay.judging.check_spec import CheckOptions, CheckSpec, check_spec_of
 from hearsay.judging.judge import judge
 from hearsay.kernel_cache import use_kernel_cache
-from hearsay.lab.simulated.run import simulate
 from hearsay.report.text import explanation_lines
-from hearsay.run_and_judge import JudgedRun, run_and_judge_live, run_and_judge_simulated
+from hearsay.run_and_judge import JudgedRun, run_and_judge_live
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import sentence
@@ -123,12 +122,7 @@ class SimulatedRuns:
         """
         given = read_options({**self.defaults, **options})
         task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
-        judged = run_and_judge_simulated(
-            RunStore(self.store),
-            simulate(task.plan()),
-            task.command(),
-            check_seconds=CHECK_SECONDS,
-        )
+        judged = task.simulator.run(task, RunStore(self.store), check_seconds=CHECK_SECONDS)
         return _explain_unless_valid(judged, self.explanations)
 
 

@@ -16,6 +16,7 @@ from mkdocs.structure.files import File
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.judging.analysis import analyze
+from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.from_run import store_verdict
@@ -43,7 +44,7 @@ RUN = Task(
 
 def example_report() -> str:
     """Simulate a cluster with a planted bug, and return its report."""
-    plan = RUN.plan()
+    plan = draw_plan(RUN.seed, RUN.given)
     record = record_of(plan.options, RUN.command(), (), 0, world=plan.world)
     with TemporaryDirectory() as folder:
         store = RunStore(Path(folder))

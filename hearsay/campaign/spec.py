@@ -40,9 +40,10 @@ from hearsay.limits import LIMITS, not_a_bug, seeds_of
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.resolve import read_options
 from hearsay.runs.toml_file import TomlFile
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_table import BUILT_IN, bugs_of
 from hearsay.systems.file import with_defaults
 
+CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
 
@@ -114,7 +115,8 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     Attributes:
         name: The name of the campaign; by default that of the file.
-        canary: A bug of the zoo that must be caught, or "none".
+        canary: A bug of the zoo that must be caught, or "none".  By default it is ``CANARY`` if
+            the campaign tests the built-in cluster; ``read_spec`` fills it in.
         keep: The runs that stay in the store: those that failed ("failures"), or "all".
         unharmed_percent: The campaign is inconclusive if no fault took effect in more than this
             share of its live runs, or of its simulated runs.
@@ -122,7 +124,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     matrix: tuple[Matrix, ...]
     name: str = ""
-    canary: str = "stale-read"
+    canary: str = ""
     keep: Literal["failures", "all"] = "failures"
     unharmed_percent: float = 5.0
     budget: CampaignBudget = CampaignBudget()
@@ -139,15 +141,18 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     spec = spec if spec.name else replace(spec, name=path.stem)
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)
+    systems = set()
     for number, matrix in enumerate(spec.matrix):
         try:
             for given in combinations(matrix):
+                systems.add(given.get("system", BUILT_IN))
                 Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)).check()
         except BadInput as error:
             option, _, problem = str(error).removeprefix("--").partition(": ")
             names = {one.name: name for one, name, _ in _lists(matrix)}
             raise file.wrong(("matrix", number, names.get(option, option)), problem) from error
-    return spec, file.text
+    canary = spec.canary or (CANARY if BUILT_IN in systems else NO_CANARY)
+    return replace(spec, canary=canary), file.text
 
 
 def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
@@ -203,8 +208,8 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
-    if spec.canary != NO_CANARY and spec.canary not in CATALOGUE:
-        yield ("canary",), not_a_bug(spec.canary, CATALOGUE)
+    if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := bugs_of(BUILT_IN)):
+        yield ("canary",), not_a_bug(spec.canary, bugs)
     if not 0 <= spec.unharmed_percent < 100:
         yield ("unharmed_percent",), f"{spec.unharmed_percent:g} must be at least 0 and below 100"
     if not spec.matrix:

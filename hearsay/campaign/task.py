@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from hearsay.campaign.simulator import Simulator, simulator_of
 from hearsay.driver.planning import live_options, plan_faults
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import Plan
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
+from hearsay.system_table import BUILT_IN
 from hearsay.systems.file import prepare
 
 LIVE_OVERHEAD_S: Final = 12.0
@@ -54,15 +54,15 @@ class Task(Struct, frozen=True, kw_only=True):
         options = RunOptions(seed=self.seed, **self.given)
         return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
 
+    @property
+    def simulator(self) -> Simulator:
+        """Return the simulator of the run's system; raise ``BadInput`` if it has none."""
+        return simulator_of(self.given.get("system", BUILT_IN) if self.live else BUILT_IN)
+
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if an option is wrong."""
         assert self.live, self
         return live_options(self.seed, self.given)
-
-    def plan(self) -> Plan:
-        """Return the plan of a simulated run; raise ``BadInput`` if an option is wrong."""
-        assert not self.live, self
-        return draw_plan(self.seed, self.given)
 
     def command(self) -> str:
         """Return the command line that makes this run outside the campaign."""
@@ -75,7 +75,7 @@ class Task(Struct, frozen=True, kw_only=True):
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names it."""
         if not self.live:
-            self.plan()
+            self.simulator.check(self)
         else:
             options = self.options()
             prepare(options, plan_faults(options))

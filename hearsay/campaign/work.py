@@ -7,43 +7,25 @@ record counts; stored runs that no record refers to are deleted later.
 from __future__ import annotations
 
 import traceback
-from collections.abc import Iterator
-from itertools import islice
 from pathlib import Path
 from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
 
 from hearsay.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
+from hearsay.campaign.simulator import simulator_of
 from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
-from hearsay.checker.base import Budget
 from hearsay.errors import EnvironmentFailure, HarnessError
 from hearsay.exit_codes import ExitCode, of_verdict
-from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.errors import HistoryError
-from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.bug_hunt import anomalies, plan_of
-from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
-from hearsay.lab.shrinking.regression import (
-    Regression,
-    pytest_file,
-    shrink_to_regression,
-    write_regression,
-)
-from hearsay.lab.simulated.files import write_run
-from hearsay.lab.simulated.run import Plan, simulate
-from hearsay.report.from_run import store_verdict
-from hearsay.run_and_judge import JudgedRun, run_and_judge_live, run_and_judge_simulated
-from hearsay.runs.provenance import record_of
+from hearsay.run_and_judge import JudgedRun, run_and_judge_live
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
-from hearsay.runs.verdict_file import sentence, word
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.wall_clock import RunClock, deadline_after, spent_after
+from hearsay.runs.verdict_file import anomalies, sentence, word
+from hearsay.system_table import BUILT_IN
+from hearsay.wall_clock import RunClock
 
 CANARY_RUNS_MAX: Final = 50
-SIMILAR_RUNS_MAX: Final = 10
-"""To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):
@@ -177,13 +159,8 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
             keep_valid=keep,
             campaign=place.campaign,
         )
-    return run_and_judge_simulated(
-        _store(place),
-        simulate(task.plan()),
-        task.command(),
-        check_seconds=seconds,
-        keep_valid=keep,
-        campaign=place.campaign,
+    return task.simulator.run(
+        task, _store(place), check_seconds=seconds, keep_valid=keep, campaign=place.campaign
     )
 
 
@@ -202,7 +179,7 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
         task=task.number,
         verdict=UNHARMED if done.is_unharmed else _word(done),
         sentence=sentence(done.verdict),
-        found=anomalies(dict(done.verdicts)),
+        found=anomalies(done.verdicts),
         faults=done.faults,
         run=_name(run),
         seconds=_seconds(clock),
@@ -214,84 +191,31 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
         task=item.task.number,
         attempt=item.attempt,
         verdict=_word(done),
-        found=anomalies(dict(done.verdicts)),
+        found=anomalies(done.verdicts),
         run=_name(done.run),
         seconds=_seconds(clock),
     )
 
 
-# --- shrinking -------------------------------------------------------------------------
-
-
 def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
-    spent = spent_after(place.budget.shrink_seconds)
-    is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
-    plans = _plan_from_live_run(place, item) if item.task.live else iter((item.task.plan(),))
-    plan = next((plan for plan in plans if _fails_so(place, item, plan)), None)
-    if plan is None:
-        why = (
-            f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
-            if item.task.live
-            else "the run did not fail in the same way when repeated, so it is not deterministic"
-        )
-        return failure_record(item, why, _seconds(clock))
-    regression = shrink_to_regression(plan, lambda: _judging(place), lambda: spent() or is_late())
-    if regression is None:
-        return failure_record(item, "no smaller run was found in time", _seconds(clock))
-    run = _store_shrunk(place, item, regression)
+    found = item.task.simulator.shrink(place, item)
+    if isinstance(found, str):
+        return failure_record(item, found, _seconds(clock))
     return Shrunk(
         task=item.task.number,
-        shape=_shape(regression),
-        story=regression.story,
-        run=_name(run),
+        shape=found.shape,
+        story=found.story,
+        run=_name(found.run),
         problem="",
         seconds=_seconds(clock),
     )
 
 
-def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
-    """Return up to ``SIMILAR_RUNS_MAX`` simulation plans like the live run ``item.run``."""
-    run = RunDirectory(Path(place.store) / item.run)
-    return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
-
-
-def _fails_so(place: WorkerSettings, item: Shrink, plan: Plan) -> bool:
-    return item.finding in anomalies(simulate(plan).verdicts(_judging(place)))
-
-
-def _shape(regression: Regression) -> tuple[str, ...]:
-    events = simulate(regression.plan).events
-    return tuple(event.kind for event in events if isinstance(event, FaultBegan))
-
-
-def _store_shrunk(place: WorkerSettings, item: Shrink, regression: Regression) -> RunDirectory:
-    """Store the shrunk run together with its regression test."""
-    store, plan = _store(place), regression.plan
-    record = record_of(
-        regression.options,
-        f"hearsay shrink {item.run.rpartition('/')[2]}",
-        (),
-        0,
-        world=regression.world,
-        script=plan.script,
-        campaign=place.campaign,
-    )
-    run = write_run(store, record, simulate(plan))
-    write_regression(run.shrunk, regression)
-    run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    store_verdict(store, run, analyze(run, _judging(place)))
-    return run
-
-
-# --- the canary ------------------------------------------------------------------------
-
-
 def _watch(place: WorkerSettings, bug: str, clock: RunClock) -> Canary:
-    found: tuple[str, ...] = ()
     for seed in range(CANARY_RUNS_MAX):
-        plan = plan_of(seed, CATALOGUE[bug], guided=True)
-        found = anomalies(simulate(plan).verdicts(_judging(place)))
-        if found:
+        if found := anomalies(
+            simulator_of(BUILT_IN).try_bug(bug, seed, place.budget.check_seconds)
+        ):
             return Canary(bug=bug, seed=seed, found=found, runs=seed + 1, seconds=_seconds(clock))
     return Canary(bug=bug, seed=None, found=(), runs=CANARY_RUNS_MAX, seconds=_seconds(clock))
 
@@ -306,7 +230,3 @@ def _store(place: WorkerSettings) -> RunStore:
 
 def _name(run: RunDirectory | None) -> str:
     return "" if run is None else f"{run.path.parent.name}/{run.path.name}"
-
-
-def _judging(place: WorkerSettings) -> Budget:
-    return Budget(deadline=deadline_after(place.budget.check_seconds))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextvars import copy_context
+from functools import partial
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
@@ -127,7 +129,7 @@ def ask(method: Callable[..., Answer], *arguments: object, kind: Any, each: Any 
     """
     what = method.__qualname__
     with blaming(what, method):
-        answer = watched(lambda: method(*arguments), what, ANSWER_MAX_S)
+        answer = watched(partial(copy_context().run, method, *arguments), what, ANSWER_MAX_S)
     values = answer.values() if isinstance(answer, Mapping) else ()
     if not isinstance(answer, kind) or not all(isinstance(value, each) for value in values):
         raise mistake_in(method, f"{what} returned {answer!r:.80}; see help(hearsay.Inspector)")

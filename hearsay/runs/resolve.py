@@ -15,9 +15,7 @@ from hearsay.histories.cluster.event import Opened
 from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
-from hearsay.system_table import BUILT_IN
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_table import BUILT_IN, bugs_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, clients, settings, workload
 from hearsay.workloads.client_options import ClientOptions
@@ -25,7 +23,7 @@ from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.options import Setting
 from hearsay.workloads.peers import meant_by
 
-READS: Final = tuple(consistency.value for consistency in Consistency)
+READS: Final = ("linearizable", "lease", "local")
 
 
 def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
@@ -135,8 +133,8 @@ def check_options(options: RunOptions) -> None:
         raise BadInput(f"--set {next(iter(options.settings))}: --set works only with --system")
     if options.reads not in READS:
         raise BadInput(f"--reads: {not_one_of(options.reads, READS)}")
-    if options.bug is not None and options.bug not in CATALOGUE:
-        raise BadInput(f"--bug: {not_a_bug(options.bug, CATALOGUE)}")
+    if options.bug is not None and options.bug not in (bugs := bugs_of(options.system)):
+        raise BadInput(f"--bug: {not_a_bug(options.bug, bugs)}")
     workload_of(options)
 
 
@@ -145,7 +143,7 @@ def _check_user_system(options: RunOptions) -> None:
     built_in_only = {
         "--bug": options.bug is not None,
         "--tls": options.tls,
-        "--reads": options.reads != Consistency.LINEARIZABLE.value,
+        "--reads": options.reads != OPTIONS["reads"].default,
         "--option retries": "retries" in options.workload_options,
     }
     if meant := [option for option, given in built_in_only.items() if given]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from operator import itemgetter
 from pathlib import Path
 from typing import Final, assert_never
 
@@ -18,6 +19,7 @@ from hearsay.checker.verdict import (
     Observations,
     Valid,
     Verdict,
+    by_time,
     combine,
 )
 from hearsay.errors import BadInput
@@ -142,3 +144,14 @@ def _verdict(path: Path, checked: _Checked) -> Verdict:
             raise BadInput(
                 f"{path}: checker {checked.checker}: malformed verdict {checked.verdict!r}"
             )
+
+
+def anomalies(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
+    """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
+    found = [
+        (by_time(anomaly), f"{name}: {anomaly.kind}")
+        for name, verdict in verdicts.items()
+        if isinstance(verdict, Invalid)
+        for anomaly in verdict.anomalies
+    ]
+    return tuple(dict.fromkeys(name for _, name in sorted(found, key=itemgetter(0))))

@@ -14,10 +14,10 @@ from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
-from hearsay.lab.exploration.bug_hunt import CORRECT, anomalies
+from hearsay.lab.exploration.bug_hunt import CORRECT
 from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
 from hearsay.runs.store import RunStore
-from hearsay.runs.verdict_file import read_verdicts
+from hearsay.runs.verdict_file import anomalies, read_verdicts
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 RUN_SECONDS = 10.0

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from operator import itemgetter
 from statistics import median
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Verdict, by_time
 from hearsay.lab.exploration.explorers import Explorer, as_drawn
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
 from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
@@ -174,17 +173,6 @@ def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
         nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
         return draw_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
     return draw_plan(seed, {"bug": bug, "nodes": _nodes(suspected, seed)})
-
-
-def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
-    """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
-    found = [
-        (by_time(anomaly), f"{name}: {anomaly.kind}")
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Invalid)
-        for anomaly in verdict.anomalies
-    ]
-    return tuple(dict.fromkeys(name for _, name in sorted(found, key=itemgetter(0))))
 
 
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:

@@ -278,7 +278,7 @@ def test_planted_bugs_are_diagnosed(
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
     task = Task(number=0, live=False, seed=seed, given=given)
     store = RunStore(tmp_path)
-    done = run_and_judge_simulated(store, simulate(task.plan()), task.command(), check_seconds=60)
+    done = task.simulator.run(task, store, check_seconds=60)
     assert isinstance(done.verdict, Invalid)
     assert any(said in anomaly.diagnosis for anomaly in done.verdict.anomalies)
 

@@ -1,0 +1,58 @@
+"""What a campaign needs of a system that can be simulated; the table of systems names it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from hearsay.checker.verdict import Verdict
+from hearsay.errors import BadInput
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.system_table import SYSTEMS
+
+if TYPE_CHECKING:
+    from hearsay.campaign.task import Task
+    from hearsay.campaign.work import Shrink, WorkerSettings
+    from hearsay.run_and_judge import JudgedRun
+
+
+class SmallRun(NamedTuple):
+    """A stored, shrunk run: the kinds of its faults in order, and its steps in words."""
+
+    run: RunDirectory
+    shape: tuple[str, ...]
+    story: tuple[str, ...]
+
+
+class Simulator(Protocol):
+    """Runs a system in virtual time, where the same seed gives the same run."""
+
+    def check(self, task: Task) -> None:
+        """Raise ``BadInput`` if an option of a simulated run is wrong."""
+
+    def run(
+        self,
+        task: Task,
+        store: RunStore,
+        *,
+        check_seconds: float,
+        keep_valid: bool = False,
+        campaign: str = "",
+    ) -> JudgedRun:
+        """Simulate a run, judge it and store it; a valid run only if ``keep_valid``."""
+
+    def shrink(self, place: WorkerSettings, item: Shrink) -> SmallRun | str:
+        """Shrink a failed run, live or simulated, and store the result; or say why not."""
+
+    def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
+        """Return the verdicts on a run with a planted ``bug``, under faults likely to show it."""
+
+
+def simulator_of(system: str) -> Simulator:
+    """Return the simulator of ``system``; raise ``BadInput`` if it has none."""
+    entry = SYSTEMS.get(system)
+    if entry is None or not entry.simulator:
+        raise BadInput(f"this run tested {system}, but only the built-in cluster can be simulated")
+    simulator: Simulator = resolve_name(entry.simulator)()
+    return simulator

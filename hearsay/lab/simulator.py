@@ -1,0 +1,110 @@
+"""The simulator of the built-in cluster, as campaigns and the pytest plugin use it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from hearsay.campaign.simulator import Simulator, SmallRun
+from hearsay.campaign.task import Task
+from hearsay.campaign.work import Shrink, WorkerSettings
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.judging.analysis import analyze
+from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.shrinking.regression import (
+    Regression,
+    pytest_file,
+    shrink_to_regression,
+    write_regression,
+)
+from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.report.from_run import store_verdict
+from hearsay.run_and_judge import JudgedRun, run_and_judge_simulated
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.verdict_file import anomalies
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import deadline_after, spent_after
+
+SIMILAR_RUNS_MAX: Final = 10
+"""To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
+
+
+class RaftSimulator(Simulator):
+    """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
+
+    def check(self, task: Task) -> None:
+        draw_plan(task.seed, task.given)
+
+    def run(
+        self,
+        task: Task,
+        store: RunStore,
+        *,
+        check_seconds: float,
+        keep_valid: bool = False,
+        campaign: str = "",
+    ) -> JudgedRun:
+        return run_and_judge_simulated(
+            store,
+            simulate(draw_plan(task.seed, task.given)),
+            task.command(),
+            check_seconds=check_seconds,
+            keep_valid=keep_valid,
+            campaign=campaign,
+        )
+
+    def shrink(self, place: WorkerSettings, item: Shrink) -> SmallRun | str:
+        judging = partial(_budget, place.budget.check_seconds)
+        spent = spent_after(place.budget.shrink_seconds)
+        is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
+        for plan in _similar_plans(place, item):
+            if item.finding in anomalies(simulate(plan).verdicts(judging())):
+                found = shrink_to_regression(plan, judging, lambda: spent() or is_late())
+                return _store(place, item, found) if found else "no smaller run was found in time"
+        if item.task.live:
+            return f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
+        return "the run did not fail in the same way when repeated, so it is not deterministic"
+
+    def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
+        return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
+
+
+def _similar_plans(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
+    """Return the plan of a simulated run, or up to ``SIMILAR_RUNS_MAX`` plans like a live one."""
+    if not item.task.live:
+        return iter((draw_plan(item.task.seed, item.task.given),))
+    run = RunDirectory(Path(place.store) / item.run)
+    return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
+
+
+def _store(place: WorkerSettings, item: Shrink, regression: Regression) -> SmallRun:
+    """Store the shrunk run together with its regression test."""
+    store, simulated = RunStore(Path(place.store)), simulate(regression.plan)
+    record = record_of(
+        regression.options,
+        f"hearsay shrink {item.run.rpartition('/')[2]}",
+        (),
+        0,
+        world=regression.world,
+        script=regression.plan.script,
+        campaign=place.campaign,
+    )
+    run = write_run(store, record, simulated)
+    write_regression(run.shrunk, regression)
+    run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
+    store_verdict(store, run, analyze(run, _budget(place.budget.check_seconds)))
+    shape = tuple(event.kind for event in simulated.events if isinstance(event, FaultBegan))
+    return SmallRun(run, shape, regression.story)
+
+
+def _budget(seconds: float) -> Budget:
+    return Budget(deadline=deadline_after(seconds))
