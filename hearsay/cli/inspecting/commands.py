@@ -193,7 +193,7 @@ def log(
         typer.Option(
             help="Show only this kind of line: operations, faults, run (other events of the run), "
             "trace (the nodes' traces) or log (the nodes' log files).",
-            autocompletion=one_of("runs.log:SOURCES"),
+            autocompletion=one_of("report.log:SOURCES"),
         ),
     ] = None,
     json: JsonOption = False,

@@ -23,7 +23,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.limits import not_one_of, require_known
-from hearsay.runs.log import SOURCES, LogLine, RunLog, read_run_log
+from hearsay.report.log import SOURCES, LogLine, RunLog, read_run_log
 from hearsay.runs.store import RunStore
 
 COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}

@@ -14,7 +14,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import history_of
-from hearsay.runs.log import SOURCES, read_run_log
+from hearsay.report.log import SOURCES, read_run_log
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.hearsay.cli.hearsay import hearsay_here
 
