@@ -104,6 +104,10 @@ def inspect_run(
     return ask(inspector_class(record.options), run.path, record, events, history, kind=Inspector)
 
 
+def traces_of(inspector: Inspector) -> Mapping[str, Sequence[NodeEvent]]:
+    return ask(inspector.traces, kind=Mapping, each=Sequence)
+
+
 def inspector_class(options: RunOptions) -> type[Inspector]:
     """Return the inspector of the system that a run tested, without loading that system.
 

@@ -27,7 +27,8 @@ from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
-from hearsay.lab.cluster.trace_files import read_traces
+from hearsay.histories.pairing import history_of
+from hearsay.judging.inspector import inspect_run, traces_of
 from hearsay.runs.store import RunDirectory
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log")
@@ -71,7 +72,8 @@ def read_run_log(run: RunDirectory) -> RunLog:
         HistoryError: The journal or a trace is malformed.
     """
     record = run.read_record()
-    traces, _ = read_traces(run, record)
+    journal = read_journal(run.journal)
+    traces = traces_of(inspect_run(run, record, journal.events, history_of(journal)))
     logs: list[list[LogLine]] = []
     untimed: dict[Path, int] = {}
     for path in sorted(run.nodes.glob("*/server.log")):
@@ -80,7 +82,7 @@ def read_run_log(run: RunDirectory) -> RunLog:
         if without:
             untimed[path] = without
     merged = heapq.merge(
-        list(_of_journal(read_journal(run.journal).events)),
+        list(_of_journal(journal.events)),
         *(list(_of_trace(node, events)) for node, events in traces.items()),
         *logs,
         key=attrgetter("at"),

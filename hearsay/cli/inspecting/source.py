@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
-from hearsay.judging.inspector import ask, inspect_run
+from hearsay.judging.inspector import inspect_run, traces_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 
@@ -60,7 +60,7 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
     history, traces = history_of(journal), None
     if with_traces:
         inspector = inspect_run(run, run.read_record(), journal.events, history)
-        traces = ask(inspector.traces, kind=Mapping, each=Sequence)
+        traces = traces_of(inspector)
     return LoadedHistory(
         name=run.path.name,
         history=history,
