@@ -52,6 +52,7 @@ def is_list(value: object) -> bool:
     return value is None or (isinstance(value, tuple) and all(map(is_single, value)))
 
 
+ANY: Final = Shape("answer", "what the model or the checkers expect", lambda _: True, may_lack=True)
 VALUE: Final = Shape("value", "the value, or None if the key is absent", is_single)
 ELEMENTS: Final = Shape("[element, ...]", "all elements; [] or None if there are none", is_list)
 
@@ -96,6 +97,12 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
     return len(values) == len(wanted) and all(
         each.fits(value) for each, value in zip(wanted, values, strict=True)
     )
+
+
+def describe_shape(shapes: Answers, call: Call) -> str:
+    """Return the shape of the answer to ``call`` in one line; "" if none is declared."""
+    rows = describe_shapes({kind: it for kind, it in shapes.items() if kind is type(call)})
+    return " ".join(f"{name.strip()}: {text.strip()};" if name[0] == " " else text for name, text in rows).rstrip(";")
 
 
 def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:

@@ -37,6 +37,7 @@ clock, which starts with the run.
 
 from __future__ import annotations
 
+from hearsay.mistakes import UserCodeFailed
 import heapq
 import random
 from collections import deque
@@ -137,6 +138,8 @@ class Driver:
             faults: In the order in which they begin.
         """
         assert all(a.at <= b.at for a, b in pairwise(faults)), faults
+        self.mistake: UserCodeFailed | None = None
+        """The mistake in a user's workload that has ended the run; such a run gets no verdict."""
         self._options = options
         self._generator = generator
         self._final_generator = final_generator
@@ -409,6 +412,11 @@ class Driver:
         if self._problem is None:
             self._note(phase.value)
 
+    def _blame(self, generator: str, error: Exception) -> None:
+        if isinstance(error, UserCodeFailed):
+            self.mistake = self.mistake or error
+        self._abandon(str(self.mistake or f"{generator} raised {error!r}"))
+
     def _abandon(self, problem: str) -> None:
         if self._problem is None:
             self._problem = problem
@@ -502,7 +510,7 @@ class Driver:
         try:
             self._generator = self._final_generator(tuple(self._calls))
         except Exception as error:  # noqa: BLE001  # As in _ask.
-            self._abandon(f"the final generator raised {error!r}")
+            self._blame("the final generator", error)
 
     def _ask(self) -> tuple[Step, Generator]:
         try:
@@ -514,7 +522,7 @@ class Driver:
             if isinstance(step, Invoke) and step.process not in self._free:
                 raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
-            self._abandon(f"the generator raised {error!r}")
+            self._blame("the generator", error)
             return EXHAUSTED, self._generator
         return step, after
 
@@ -545,7 +553,7 @@ class Driver:
             completion = Completion(self._now, process, waiting.call, outcome)
             self._generator = self._generator.update(completion)
         except Exception as error:  # noqa: BLE001  # As in _ask.
-            self._abandon(f"the generator raised {error!r}")
+            self._blame("the generator", error)
 
     def _has_served(self, process: ProcessId) -> bool:
         """Count a completed call; return whether its worker is now due to reconnect."""

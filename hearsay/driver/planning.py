@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+from hearsay.histories.call import Call
+from hearsay.driver.user_generator import generator_of
+from hearsay.workloads.generators.base import Phases, Repeat, once
+from hearsay.workloads.generators.combinators import UntilOk
 from itertools import chain
 from typing import Final
 
@@ -146,6 +151,7 @@ def driver_of(
     *,
     settle_max: Nanos = PATIENCE,
     script: Script | None = None,
+    first_read: Call | None = None,
     grace_ms: int = 0,
     interleaves_transactions: bool = True,
 ) -> Driver:
@@ -153,6 +159,7 @@ def driver_of(
 
     ``grace_ms`` and ``interleaves_transactions`` are the attributes of the ``System``.
     """
+    reads_at_end = script is None or script.final_reads
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
@@ -162,19 +169,22 @@ def driver_of(
             settle_max=settle_max,
             reconnect_ops=clients_of(options).reconnect_ops,
         ),
-        Scripted(script.calls) if script else _drawn(options, workload, interleaves_transactions),
-        workload.final_generator if script is None or script.final_reads else lambda _: Calls(()),
+        Scripted(script.calls) if script else _drawn(options, workload, interleaves_transactions, first_read),
+        partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
         [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
     )
 
 
-def _drawn(options: RunOptions, workload: Workload, interleaves: bool) -> Generator:
+def _drawn(options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None) -> Generator:
     can_conflict = interleaves and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers
     )
+    calls = generator_of(workload, options.stream("workload"))
+    if first_read is not None:
+        calls = Phases((UntilOk(Repeat(once(first_read))), calls))
     return Stagger(
         Nanos(max(1, int(1e9 / options.rate_hz))),
         draws_from(options.stream("pace")),
-        workload.generator(options.stream("workload")),
+        calls,
         burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
     )

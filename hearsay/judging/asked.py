@@ -57,7 +57,7 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
     if asked == NOTHING_ASKED:
         return checkers
     known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
-    return tuple(as_asked(options.workload, checker, asked, known) for checker in checkers)
+    return as_asked(options.workload, checkers, asked, known)
 
 
 def with_promise(options: RunOptions, promise: str) -> RunOptions:

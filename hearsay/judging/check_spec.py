@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from hearsay.loading import names_code
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, TypeAlias
+import shlex
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
@@ -31,7 +33,10 @@ from hearsay.histories.formats.codecs.absent import NilIsAbsent
 from hearsay.histories.history import History
 from hearsay.limits import not_one_of
 from hearsay.workloads.errors import BadOption
-from hearsay.workloads.peers import PEERS, meant_by
+from hearsay.workloads.peers import PEERS, PeerTest, meant_by
+
+if TYPE_CHECKING:
+    from hearsay.workloads.base import Workload
 
 DEFAULT_MODEL: Final = "cas-register"
 LINEARIZABLE: Final = "linearizable"
@@ -52,7 +57,7 @@ class CheckOptions:
     Attributes:
         model: A sequential model; never together with ``workload``.
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
-            another tool such as Maelstrom.
+            another tool such as Maelstrom.  A user's is FILE.py:NAME, or the workload itself.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
         condition: "linearizable", or a weaker condition; ``None`` if the user named none.
@@ -64,7 +69,7 @@ class CheckOptions:
     """
 
     model: str | None = None
-    workload: str | None = None
+    workload: str | Workload | None = None
     options: tuple[str, ...] = ()
     initial: str | None = None
     condition: str | None = None
@@ -155,7 +160,8 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
     if asked.staleness_max_seconds is not None and not is_bound:
         raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
     journaled = "" if opened is None else opened.workload
-    name = asked.workload or asked.model or journaled or DEFAULT_MODEL
+    workload = getattr(asked.workload, "name", asked.workload)
+    name = workload or asked.model or journaled or DEFAULT_MODEL
     # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)
     if may_be_model and name in MODELS and not asked.of_transactions:
@@ -266,30 +272,43 @@ def _each(jobs: int) -> Each:
 
 def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
+    from hearsay.user_workloads import load_workload, place_of  # noqa: PLC0415
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
-    peer = meant_by(name, is_foreign=opened is None)
-    if peer.workload not in catalogue.WORKLOADS:
-        if asked.model is not None:
-            raise BadInput(f"--model: {not_one_of(name, MODELS)}")
-        known = dict.fromkeys((*catalogue.WORKLOADS, *PEERS))
-        where = "--workload" if asked.workload is not None else "the workload of the journal"
-        raise BadInput(f"{where}: {not_one_of(name, known)}")
-    is_run = opened is not None and opened.workload == peer.workload
+    place = None if opened is None else opened.workload_place or None
+    if asked.workload is not None and (asked.workload != name or names_code(name)):
+        chosen = load_workload(place_of(asked.workload))
+        peer = PeerTest(chosen.name)
+        is_run = opened is not None and opened.workload == chosen.name
+    elif place is not None and asked.workload is None and asked.model is None:
+        raise BadInput(
+            f"this is a journal of {name}, a user's workload, and a file never makes Hearsay run"
+            f" code: if you trust it, add --workload {shlex.quote(place)}; or check the run by name"
+        )
+    else:
+        peer = meant_by(name, is_foreign=opened is None)
+        if peer.workload not in catalogue.WORKLOADS:
+            if asked.model is not None:
+                raise BadInput(f"--model: {not_one_of(name, MODELS)}")
+            known = dict.fromkeys((*catalogue.WORKLOADS, *PEERS))
+            where = "--workload" if asked.workload is not None else "the workload of the journal"
+            raise BadInput(f"{where}: {not_one_of(name, known)}")
+        chosen = catalogue.WORKLOADS[peer.workload]
+        is_run = opened is not None and opened.workload == chosen.name and place is None
     settings = dict(peer.settings)
     if opened is not None and is_run:
         settings |= opened.options
         asked = _as_in_run(asked, opened)
     try:
-        typed = catalogue.settings(peer.workload, asked.options)
+        typed = catalogue.settings(chosen, asked.options)
         for setting in typed:
-            if not catalogue.is_judged_by(catalogue.workload(peer.workload), setting):
+            if not catalogue.is_judged_by(chosen, setting):
                 raise BadInput(
                     f"--option {setting}: it tells the clients of a run what to do, and does not"
                     " change how a history is judged; leave it out"
                 )
         settings |= typed
-        chosen = catalogue.workload(peer.workload, settings)
+        chosen = catalogue.workload(chosen, settings)
     except BadOption as error:
         raise BadInput(f"--option: {error}") from error
     # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
@@ -301,7 +320,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
     return CheckSpec(
         name=f"--workload {name}",
         codec=chosen.codec,
-        checkers=tuple(as_asked(name, each, asked) for each in judges),
+        checkers=as_asked(name, judges, asked),
         is_run=is_run,
         initial=peer.initial,
     )
@@ -324,12 +343,23 @@ def weaker(condition: str | None) -> str | None:
 
 
 def as_asked(
-    name: str, checker: Checker, asked: CheckOptions, known: Sequence[str] = CONDITIONS
-) -> Checker:
-    """Return ``checker``, changed to check the condition or isolation level in ``asked``.
+    name: str, checkers: Sequence[Checker], asked: CheckOptions, known: Sequence[str] = CONDITIONS
+) -> tuple[Checker, ...]:
+    """Return ``checkers``, changed to check the condition or isolation level in ``asked``.
 
     ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
+    adjustable = (LinearizabilityChecker, TransactionChecker)
+    has_adjustable = any(isinstance(each, adjustable) for each in checkers)
+    return tuple(
+        each
+        if has_adjustable and not isinstance(each, adjustable)
+        else _as_asked(name, each, asked, known)
+        for each in checkers
+    )
+
+
+def _as_asked(name: str, checker: Checker, asked: CheckOptions, known: Sequence[str]) -> Checker:
     match checker:
         case VacuityChecker():
             return checker

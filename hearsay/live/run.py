@@ -92,6 +92,7 @@ async def run_live(
         options,
         chosen,
         schedule,
+        first_read=chosen.first_read,
         grace_ms=GRACE_MS if system is None else system.grace_ms,
         interleaves_transactions=system is not None and system.interleaves_transactions,
     )
@@ -116,6 +117,7 @@ async def run_live(
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
                 if isinstance(running, UserSystem):
+                    running.guarded.workload = chosen
                     running.guarded.on_wrong = live.interrupt
                     running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)
@@ -126,6 +128,8 @@ async def run_live(
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     seal(run)
+    if driver.mistake is not None:
+        raise driver.mistake
     if isinstance(running, UserSystem) and running.guarded.wrong is not None:
         return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)

@@ -94,9 +94,13 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     workload: Annotated[
         str,
         RunOption(
-            help="Workload that clients run ('hearsay workloads' lists them).", plural="workloads"
+            help="Workload that clients run: a name ('hearsay workloads' lists them), or your own "
+            "as FILE.py:NAME.",
+            plural="workloads",
         ),
     ] = "register"
+    workload_place: str | None = None
+    """Where the user's code defines the workload (see ``user_workloads``); ``None`` for stock."""
     system: Annotated[
         _SystemName,
         RunOption(
@@ -220,6 +224,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         given = {option.field: value for option, value in chosen if value != option.default}
         if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
+        given["workload_place"] = self.workload_place
         return shlex.join(("hearsay", "run", *as_arguments(given)))
 
 
@@ -242,6 +247,9 @@ OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _de
 
 def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     """Yield the options that are set, each with its value as people would type it."""
+    place = given.get("workload_place")
+    if place is not None and not place.endswith("]"):  # A system finds its own by their names.
+        given = {**given, "workload": place}
     for option in OPTIONS.values():
         match given.get(option.field):
             case None | False:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hearsay.loading import names_code
+from hearsay.user_workloads import load_workload, place_of
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from types import NoneType
@@ -47,19 +49,31 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
         if not is_default:
             given[known[name].field] = value
-    peer = meant_by(given["workload"], is_foreign=False) if "workload" in given else None
-    if peer is not None:
-        given["workload"] = peer.workload
+    chosen: str | Workload | None = given.get("workload")
+    preset: Mapping[str, Setting] = {}
+    if isinstance(chosen, str) and not names_code(chosen):
+        peer = meant_by(chosen, is_foreign=False)
+        given["workload"] = chosen = peer.workload
+        preset = peer.settings
+    elif chosen is not None:
+        given["workload_place"] = place_of(chosen)
+        chosen = load_workload(given["workload_place"], settings_in(typed))
+        given["workload"] = chosen.name
     for option in OPTIONS.values():
         if option.field in given:
-            value = given[option.field]
-            given[option.field] = _value(option, value, given.get("workload"))
-    if peer is not None and peer.settings:
-        given["workload_options"] = {**peer.settings, **given.get("workload_options", {})}
+            given[option.field] = _value(option, given[option.field], chosen)
+    if preset:
+        given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
 
 
-def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
+def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
+    """Return the settings of the system among options as ``read_options`` takes them."""
+    settings: dict[str, str] = _value(OPTIONS["set"], typed.get("set") or (), None)
+    return settings
+
+
+def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
     if option.field in ("workload_options", "settings"):
         if isinstance(value, Mapping):
             value = [f"{name}={setting}" for name, setting in value.items()]
@@ -68,7 +82,7 @@ def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
             raise BadInput(f"--{option.name}: {value!r} is not of the form NAME=VALUE")
         if option.field == "settings":
             return _named_values(texts)
-        return settings_of(workload_name, texts)
+        return settings_of(chosen, texts)
     if option.field == "faults" and isinstance(value, str):
         value = _kinds(value)
     try:
@@ -106,7 +120,7 @@ def _named_values(texts: Iterable[str]) -> dict[str, str]:
     return settings
 
 
-def settings_of(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
+def settings_of(name: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
     """Parse "NAME=VALUE" options of the workload ``name``, or of any workload if it is ``None``.
 
     Raises ``BadInput`` if an option is wrong.
@@ -158,8 +172,10 @@ def workload_of(options: RunOptions) -> Workload:
     Raises:
         BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
+    place = options.workload_place
+    chosen = options.workload if place is None else load_workload(place, options.settings)
     with _named():
-        return workload(options.workload, options.workload_options)
+        return workload(chosen, options.workload_options)
 
 
 def clients_of(options: RunOptions) -> ClientOptions:
@@ -173,6 +189,7 @@ def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
     faults = tuple(step.fault.describe() for step in schedule.steps[:-1])
     return Opened(
         workload=options.workload,
+        workload_place=options.workload_place or UNSET,
         options=options.workload_options,
         faults=faults,
         condition=options.condition or UNSET,

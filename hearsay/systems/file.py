@@ -6,6 +6,9 @@ that come with Hearsay have bare names, such as ``etcd``.
 
 from __future__ import annotations
 
+from hearsay.runs.resolve import settings_in
+from hearsay.user_workloads import place_in, stock_name, workloads_of
+from hearsay.workloads.base import Workload
 import importlib
 import importlib.util
 import re
@@ -18,7 +21,7 @@ from typing import Any, Final
 from hearsay.errors import BadInput
 from hearsay.judging.asked import with_promise
 from hearsay.limits import not_one_of
-from hearsay.loading import load
+from hearsay.loading import load, names_code
 from hearsay.mistakes import BUNDLED
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
@@ -86,11 +89,35 @@ def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict
     ``given`` is the system, if it is already loaded. Raises what ``load_system`` raises.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
-    workload, nodes = OPTIONS["workload"].default, None
-    if chosen.get("system", "none") not in ("none", BUILT_IN):
-        system = given or load_system(chosen["system"])
-        workload, nodes = system.default_workload or workload, system.default_nodes
-    return {"workload": workload, "nodes": nodes, **chosen}
+    if chosen.get("system", "none") in ("none", BUILT_IN):
+        return {"workload": OPTIONS["workload"].default, **chosen}
+    system = with_settings(given or load_system(chosen["system"]), settings_in(chosen))
+    wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
+    workload = _workload_for(system, wanted)
+    if isinstance(workload, Workload) and workload is not wanted:
+        where = SYSTEMS[name].module if (name := chosen["system"]) in SYSTEMS else name
+        workload = place_in(where, workload, is_given=given is not None)
+    return {"workload": workload, "nodes": system.default_nodes, **chosen}
+
+
+def _workload_for(system: System, wanted: object) -> object:
+    """Return the entry of ``system.workloads`` that is ``wanted``, or the first if nothing is.
+
+    The list does not restrict workloads that the user brings along: the system cannot know them.
+    """
+    listed = workloads_of(system)
+    if wanted is None:
+        return next(iter(listed.values()), OPTIONS["workload"].default)
+    if not listed or not isinstance(wanted, str) or names_code(wanted):
+        return wanted
+    if wanted in listed:
+        return listed[wanted]
+    if stock_name(wanted) in (stock_name(it) for it in listed.values() if isinstance(it, str)):
+        return wanted
+    raise BadInput(
+        f"--workload: {type(system).__name__} does not list {wanted!r}; its workloads are"
+        f" {', '.join(listed)}"
+    )
 
 
 def load_system(where: str) -> System:

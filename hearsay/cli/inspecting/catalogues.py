@@ -1,4 +1,4 @@
-"""``hearsay workloads`` and ``hearsay faults``: list all workloads and all kinds of faults."""
+"""``hearsay faults``: list all kinds of faults."""
 
 from __future__ import annotations
 
@@ -14,35 +14,6 @@ from hearsay.runs.options import RunOptions
 from hearsay.systems.file import load_catalogue
 from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, options, workload
 from hearsay.workloads.options import Option
-
-
-def show_workloads(name: str | None, *, as_json: bool) -> ExitCode:
-    """Print a line for each workload, or everything about the workload ``name``.
-
-    Raises:
-        BadInput: No workload has that name.
-    """
-    if name is not None:
-        return _show_workload(name, as_json=as_json)
-    if as_json:
-        print(json.dumps([_workload_json(each) for each in WORKLOADS], indent=2))
-        return ExitCode.VALID
-    print_columns([(each, _summary(each)) for each in WORKLOADS])
-    return ExitCode.VALID
-
-
-def _show_workload(name: str, *, as_json: bool) -> ExitCode:
-    if name not in WORKLOADS:
-        raise BadInput(not_one_of(name, WORKLOADS))
-    if as_json:
-        print(json.dumps(_workload_json(name), indent=2))
-        return ExitCode.VALID
-    print(about(name).strip())
-    print(f"\nCheckers: {', '.join(checker.name for checker in _checkers(name))}.")
-    print("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
-    print_columns([(one.name, str(one.default), one.range, one.meaning) for one in options(name)])
-    print("\nEvery workload also has --rate, --timeout, --concurrency and --reads.")
-    return ExitCode.VALID
 
 
 def show_faults(name: str | None, system: str, *, as_json: bool) -> ExitCode:
@@ -80,33 +51,6 @@ def show_faults(name: str | None, system: str, *, as_json: bool) -> ExitCode:
         for variant in suffered[name]:
             print(f"  {variant.describe()}")
     return ExitCode.VALID
-
-
-def _summary(name: str) -> str:
-    return about(name).strip().splitlines()[0]
-
-
-def _checkers(name: str) -> tuple[Checker, ...]:
-    return all_checkers(workload(name))
-
-
-def _workload_json(name: str) -> dict[str, Any]:
-    return {
-        "name": name,
-        "summary": _summary(name),
-        "about": about(name).strip(),
-        "checkers": [checker.name for checker in _checkers(name)],
-        "options": [_option_json(option) for option in options(name)],
-    }
-
-
-def _option_json(option: Option) -> dict[str, Any]:
-    return {
-        "name": option.name,
-        "default": option.default,
-        "range": option.range,
-        "meaning": option.meaning,
-    }
 
 
 def print_columns(rows: Sequence[tuple[str, ...]]) -> None:

@@ -243,17 +243,25 @@ def export(
 @app.command()
 def workloads(
     name: Annotated[
-        str | None, typer.Argument(help="Workload to describe.", autocompletion=complete_workload)
+        str | None,
+        typer.Argument(
+            help="Workload to describe: its name, or FILE.py:NAME.",
+            autocompletion=complete_workload,
+        ),
+    ] = None,
+    system: Annotated[
+        str | None, typer.Option(help="Show the workloads of this system, as for 'hearsay run'.")
     ] = None,
     json: JsonOption = False,
 ) -> None:
     """List the workloads, or describe one of them.
 
-    The description says which bugs the workload finds, which it misses, and what its options are.
+    The description says which bugs the workload finds and misses, what a client must answer to each
+    of its calls, and what its options are.
     """
-    from hearsay.cli.inspecting.catalogues import show_workloads
+    from hearsay.cli.inspecting.workloads import show_workloads
 
-    raise typer.Exit(show_workloads(name, as_json=json))
+    raise typer.Exit(show_workloads(name, system, as_json=json))
 
 
 @app.command()

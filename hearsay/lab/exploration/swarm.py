@@ -7,6 +7,8 @@ and snapshots) so small that they are reached all the time.
 
 from __future__ import annotations
 
+from hearsay.runs.resolve import workload_of
+from hearsay.workloads.base import Workload
 import math
 import random
 from collections.abc import Collection, Sequence
@@ -123,7 +125,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     fixed = {name: value for name, value in given.items() if value is not None}
     options = structs.replace(draft.options, **{"at_once": draft.at_once, **fixed})
     check_options(options)
-    drawn_options = _options(derive(seed, "swarm", "options"), options.workload)
+    drawn_options = _options(derive(seed, "swarm", "options"), workload_of(structs.replace(options, workload_options={})))
     options_chosen = (
         drawn_options | draft.options.workload_options | fixed.get("workload_options", {})
     )
@@ -178,7 +180,7 @@ def _safe_for_leases(options: RunOptions) -> RunOptions:
     return structs.replace(options, faults=kept)
 
 
-def _options(rng: random.Random, workload: str) -> dict[str, Setting]:
+def _options(rng: random.Random, workload: Workload) -> dict[str, Setting]:
     """Draw options for client behaviour and key choice; return those that differ from defaults."""
     drawn: dict[str, Setting] = {
         "clients": rng.choice(("pinned", "pinned", "roaming")),

@@ -207,6 +207,8 @@ def simulate(
     for at_ns, seed in options.branches.items():
         cluster.scheduler.at(at_ns, branch, seed)
     run.run()
+    if driver.mistake is not None:
+        raise driver.mistake
     return Simulated(
         plan=plan,
         events=run.events,

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from hearsay.workloads.base import Workload
 import abc
 from collections.abc import Awaitable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
@@ -125,8 +126,10 @@ class System(abc.ABC):
             clients send them in bursts, to make them conflict.
         inspector: The name of your ``Inspector``, which checks and explains a run by the files of
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
-        default_workload, default_nodes: The values that a run uses unless it names ``--workload``
-            or ``--nodes``; ``None`` stands for Hearsay's own default.
+        workloads: The workloads that your client understands: names of stock ones, and your own
+            ``Workload`` values, as in ``("register", Names())``.  The first is the default, and
+            ``--workload`` refuses other names.  If it is empty, every stock workload is allowed.
+        default_nodes: The number of nodes unless a run names ``--nodes``.
     """
 
     ports: Sequence[str] = ("client",)
@@ -141,7 +144,7 @@ class System(abc.ABC):
     grace_ms: int = 0
     interleaves_transactions: bool = True
     inspector: str = ""
-    default_workload: str | None = None
+    workloads: Sequence[str | Workload] = ()
     default_nodes: int | None = None
 
     @property

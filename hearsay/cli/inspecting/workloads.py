@@ -1,0 +1,112 @@
+"""``hearsay workloads``: list workloads, or describe one with its calls and their answers."""
+
+from __future__ import annotations
+
+import json
+import random
+from collections.abc import Iterator
+from typing import Any, Final
+
+from hearsay.cli.inspecting.catalogues import print_columns
+from hearsay.driver.user_generator import generator_of
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.call import Call
+from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.limits import not_one_of
+from hearsay.loading import names_code
+from hearsay.user_workloads import load_workload, place_of, stock_name, workloads_of
+from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, is_stock, options
+from hearsay.workloads.generators.base import Context, Invoke
+from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
+
+SAMPLE: Final = 1000
+"""A user's workload is asked for this many calls, to find those that it does not declare."""
+
+
+def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> ExitCode:
+    """Print a line for each workload, or everything about the workload ``name``.
+
+    With a ``system``, the workloads are those that it lists, and each gets its calls printed.
+
+    Raises:
+        BadInput: No workload has that name, or the user's code is wrong.
+    """
+    known = _known(system)
+    if name is not None and names_code(name):
+        known = {name: load_workload(place_of(name))}
+    if name is not None and name not in known:
+        raise BadInput(not_one_of(name, known))
+    if as_json:
+        shown = [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
+        print(json.dumps(shown, indent=2))
+    elif name is not None:
+        _describe(known[name])
+    else:
+        print_columns([(listed, about(each).splitlines()[0]) for listed, each in known.items()])
+        for each in known.values():
+            if not is_stock(each):
+                print(f"\n{each.name}")
+                _describe(each)
+    return ExitCode.VALID
+
+
+def _known(system: str | None) -> dict[str, Workload]:
+    if system is None:
+        return dict(WORKLOADS)
+    from hearsay.systems.file import load_system  # noqa: PLC0415  It is slow to import.
+
+    known = {}
+    for name, each in (workloads_of(load_system(system)) or WORKLOADS).items():
+        if isinstance(each, str) and stock_name(each) not in WORKLOADS:
+            raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")
+        is_name = isinstance(each, str)
+        known[name] = WORKLOADS[stock_name(name)] if is_name else load_workload(place_of(each))
+    return known
+
+
+def _describe(chosen: Workload) -> None:
+    print(about(chosen))
+    print("\nCalls, and the answer that a client returns for each:\n")
+    print_columns(list(_calls(chosen)))
+    print(f"\nCheckers: {', '.join(checker.name for checker in all_checkers(chosen))}.")
+    print("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
+    print_columns([(one.name, str(one.default), one.range, one.meaning) for one in options(chosen)])
+    print("\nEvery workload also has --rate, --timeout and --concurrency.")
+
+
+def _as_json(chosen: Workload) -> dict[str, Any]:
+    return {
+        "name": chosen.name,
+        "summary": about(chosen).splitlines()[0],
+        "about": about(chosen),
+        "calls": [{"call": call, "answer": answer} for call, answer in _calls(chosen)],
+        "checkers": [checker.name for checker in all_checkers(chosen)],
+        "options": [
+            {"name": one.name, "default": one.default, "range": one.range, "meaning": one.meaning}
+            for one in options(chosen)
+        ],
+    }
+
+
+def _calls(chosen: Workload) -> Iterator[tuple[str, str]]:
+    shapes = shapes_of(chosen.answers)
+    if not is_stock(chosen):
+        for kind in sorted({type(call) for call in _sample(chosen)}, key=lambda it: it.__name__):
+            shapes.setdefault(kind, ANY)
+    return describe_shapes(shapes)
+
+
+def _sample(chosen: Workload) -> list[Call]:
+    """Return the first calls and the final calls of a run in which nothing is ever answered."""
+    calls: list[Call] = []
+    free = tuple(map(ProcessId, range(10)))
+    for is_final in (False, True):
+        argument = tuple(calls) if is_final else random.Random(0)
+        generator = generator_of(chosen, argument, is_final=is_final)
+        for turn in range(SAMPLE):
+            step, generator = generator.next(Context(Nanos(turn * SECOND // 10), free, len(free)))
+            if isinstance(step, Invoke):
+                calls.append(step.call)
+    return calls
