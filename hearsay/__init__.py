@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from hearsay.systems.interface.fault import fault
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
-    from hearsay.systems.interface.steps import Step, in_steps
+    from hearsay.systems.interface.steps import STEP_WORKLOADS, Step, in_steps
     from hearsay.systems.interface.system import Client, System
     from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
     from hearsay.systems.maelstrom.network import MaelstromNetwork
@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     from hearsay.workloads.shapes import Shape
 
 __all__ = [
+    "STEP_WORKLOADS",
     "Acquire",
     "Add",
     "Anomaly",
@@ -108,6 +109,7 @@ __all__ = [
 ]
 
 _ELSEWHERE: Final = {
+    "STEP_WORKLOADS": "systems.interface.steps",
     "Anomaly": "checker.verdict",
     "Shape": "workloads.shapes",
     "Workload": "workloads.base",

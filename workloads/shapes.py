@@ -33,6 +33,7 @@ class Shape:
         form: How the answer is written, as it stands in ``Ok((form,))``.
         meaning: What it holds.
         fits: Takes the answer, with lists as tuples, and returns whether it has this shape.
+            If it raises, it has not.
         may_lack: True if ``Ok()`` is an answer, too.
     """
 
@@ -94,15 +95,17 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
         wanted = [each for step in call.micro if (each := shape.get(type(step))) is not None]
     else:
         wanted = [] if shape is None or (shape.may_lack and not values) else [shape]
-    return len(values) == len(wanted) and all(
-        each.fits(value) for each, value in zip(wanted, values, strict=True)
-    )
+    try:
+        return all(each.fits(value) for each, value in zip(wanted, values, strict=True))
+    except Exception:  # noqa: BLE001  ``len`` of a number, say; or there are too many values.
+        return False
 
 
 def describe_shape(shapes: Answers, call: Call) -> str:
     """Return the shape of the answer to ``call`` in one line; "" if none is declared."""
     rows = describe_shapes({kind: it for kind, it in shapes.items() if kind is type(call)})
-    return " ".join(f"{name.strip()}: {text.strip()};" if name[0] == " " else text for name, text in rows).rstrip(";")
+    whole, *steps = [*rows] or [("", "")]
+    return " ".join([whole[1], *(f"({name.strip()}: {text.strip()})" for name, text in steps)])
 
 
 def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:

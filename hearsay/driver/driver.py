@@ -37,7 +37,6 @@ clock, which starts with the run.
 
 from __future__ import annotations
 
-from hearsay.mistakes import UserCodeFailed
 import heapq
 import random
 from collections import deque
@@ -78,6 +77,7 @@ from hearsay.histories.cluster.event import (
     Wait,
 )
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.mistakes import UserCodeFailed
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,

@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from hearsay.histories.call import Call
-from hearsay.driver.user_generator import generator_of
-from hearsay.workloads.generators.base import Phases, Repeat, once
-from hearsay.workloads.generators.combinators import UntilOk
 from itertools import chain
 from typing import Final
 
@@ -15,7 +11,9 @@ from msgspec.structs import replace
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver, FaultTime
 from hearsay.driver.options import PATIENCE, DriverOptions
+from hearsay.driver.user_generator import generator_of
 from hearsay.errors import BadInput
+from hearsay.histories.call import Call
 from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.limits import not_one_of
@@ -37,7 +35,8 @@ from hearsay.systems.file import load_catalogue
 from hearsay.systems.interface.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
-from hearsay.workloads.generators.base import Calls, Generator, Stagger
+from hearsay.workloads.generators.base import Calls, Generator, Phases, Repeat, Stagger, once
+from hearsay.workloads.generators.combinators import UntilOk
 from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
@@ -169,13 +168,17 @@ def driver_of(
             settle_max=settle_max,
             reconnect_ops=clients_of(options).reconnect_ops,
         ),
-        Scripted(script.calls) if script else _drawn(options, workload, interleaves_transactions, first_read),
+        Scripted(script.calls)
+        if script
+        else _drawn(options, workload, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
         [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
     )
 
 
-def _drawn(options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None) -> Generator:
+def _drawn(
+    options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None
+) -> Generator:
     can_conflict = interleaves and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers
     )

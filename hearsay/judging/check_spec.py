@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from hearsay.loading import names_code
+import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-import shlex
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
@@ -32,6 +31,7 @@ from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.absent import NilIsAbsent
 from hearsay.histories.history import History
 from hearsay.limits import not_one_of
+from hearsay.loading import names_code
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PEERS, PeerTest, meant_by
 

@@ -42,6 +42,7 @@ from hearsay.systems.interface.system import System
 from hearsay.systems.processes import UserSystem
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.base import Workload
+from hearsay.workloads.shapes import shapes_of
 
 FIRST_SETTLING_MAX_S: Final = 40.0
 """The time that a system may take to settle before the run, once all its nodes are ready."""
@@ -117,7 +118,7 @@ async def run_live(
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
                 if isinstance(running, UserSystem):
-                    running.guarded.workload = chosen
+                    running.guarded.shapes = shapes_of(chosen.answers)
                     running.guarded.on_wrong = live.interrupt
                     running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)

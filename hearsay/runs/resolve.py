@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from hearsay.loading import names_code
-from hearsay.user_workloads import load_workload, place_of
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from types import NoneType
@@ -15,9 +13,11 @@ from msgspec import UNSET
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
 from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
+from hearsay.loading import names_code
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
 from hearsay.system_table import BUILT_IN, bugs_of
+from hearsay.user_workloads import load_workload, place_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, clients, settings, workload
 from hearsay.workloads.client_options import ClientOptions

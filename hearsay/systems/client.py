@@ -27,6 +27,7 @@ from hearsay.systems.interface.refusals import is_refusal
 from hearsay.systems.interface.system import Client
 from hearsay.systems.keys import with_prefix
 from hearsay.systems.user_code import UserThread
+from hearsay.workloads.shapes import Answers, describe_shape, has_shape
 
 CLOSE_MAX_S: Final = 2.0
 CONNECT_MAX_S: Final = 15.0
@@ -124,11 +125,15 @@ class GuardedClient:
         self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
         answer = await self._system.run(self._client.call, asked, thread=self._thread)
         try:
-            return _outcome_in(answer, call, self._system.oddities_sent)
+            outcome = _outcome_in(answer, call, self._system.oddities_sent)
+            _require_shape(self._system.shapes, call, outcome)
         except TypeError as error:
-            wrong = Raised(error, defined_at(self._client.call))
+            shape = describe_shape(self._system.shapes, call)
+            explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
+            wrong = Raised(explained, defined_at(self._client.call))
             self._system.blame(f"call(): {wrong}")
             raise wrong from error
+        return outcome
 
     async def _connect(self) -> Failed | Raised | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
@@ -246,6 +251,11 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
             advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
             raise TypeError(f"{answer!r} contains {oddity}, but no call has sent such{advice}")
     return Ok(values)
+
+
+def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
+    if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
+        raise TypeError(f"Ok({outcome.values!r:.200}) is not a valid answer to {call}")
 
 
 def _oddities(values: Iterable[object]) -> Iterator[tuple[str, object]]:

@@ -6,9 +6,6 @@ that come with Hearsay have bare names, such as ``etcd``.
 
 from __future__ import annotations
 
-from hearsay.runs.resolve import settings_in
-from hearsay.user_workloads import place_in, stock_name, workloads_of
-from hearsay.workloads.base import Workload
 import importlib
 import importlib.util
 import re
@@ -28,10 +25,13 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.resolve import settings_in
 from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
+from hearsay.user_workloads import place_in, stock_name, workloads_of
+from hearsay.workloads.base import Workload
 
 _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""

@@ -20,6 +20,7 @@ from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
 from hearsay.systems.user_code import UserLoop, UserThread
+from hearsay.workloads.shapes import Answers
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""
@@ -41,6 +42,7 @@ class GuardedSystem:
         system: The system itself.
         wrong: A description of the first bug found in the user's code; ``None`` until then.
         on_wrong: A callback that gets this description as soon as the bug is found.
+        shapes: The shapes that the workload demands of answers.
         has_answered: True if any call of any client has ended with ``Ok``.
         oddities_sent: The unusual kinds of values in calls so far, which answers may hold too.
     """
@@ -50,6 +52,7 @@ class GuardedSystem:
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
+        self.shapes: Answers = {}
         self.oddities_sent: Final[set[str]] = set()
         self._first = FirstCalls()
         self._loop: UserLoop | None = None

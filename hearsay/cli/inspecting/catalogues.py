@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any
 
-from hearsay.checker.base import Checker
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
 from hearsay.runs.options import RunOptions
 from hearsay.systems.file import load_catalogue
-from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, options, workload
-from hearsay.workloads.options import Option
 
 
 def show_faults(name: str | None, system: str, *, as_json: bool) -> ExitCode:

@@ -39,7 +39,9 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     if name is not None and name not in known:
         raise BadInput(not_one_of(name, known))
     if as_json:
-        shown = [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
+        shown = (
+            [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
+        )
         print(json.dumps(shown, indent=2))
     elif name is not None:
         _describe(known[name])

@@ -20,7 +20,6 @@ from hearsay.lab.diagnosis.simulated_messages import capture
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.run import read_plan, world_of
-from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory
 
 CAPTURED: Final = (
@@ -78,7 +77,7 @@ class RaftInspector(Inspector):
 
     @cached_property
     def _writes(self) -> dict[Write, int]:
-        return writes_of(self.history, workload_of(self.record.options))
+        return writes_of(self.history, self.record.options.workload)
 
     @cached_property
     def _logged(self) -> Mapping[int, Sequence[Attempt]]:

@@ -13,11 +13,10 @@ from hearsay.lab.diagnosis.derived_messages import Write
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute
-from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import Contact
 
 
-def writes_of(history: History, workload: Workload) -> dict[Write, int]:
+def writes_of(history: History, workload: str) -> dict[Write, int]:
     """Map each write request, as (client, sequence number), to the index of its operation.
 
     Clients number their writes from 1; reads get no number.
@@ -25,7 +24,7 @@ def writes_of(history: History, workload: Workload) -> dict[Write, int]:
     counts: dict[str, int] = {}
     writes: dict[Write, int] = {}
     for op in history.ops:
-        if isinstance(request_of(op.call, workload.name), Execute):
+        if isinstance(request_of(op.call, workload), Execute):
             client = f"p{op.process}"
             counts[client] = counts.get(client, 0) + 1
             writes[client, counts[client]] = op.index

@@ -7,8 +7,6 @@ and snapshots) so small that they are reached all the time.
 
 from __future__ import annotations
 
-from hearsay.runs.resolve import workload_of
-from hearsay.workloads.base import Workload
 import math
 import random
 from collections.abc import Collection, Sequence
@@ -35,7 +33,7 @@ from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
-from hearsay.runs.resolve import check_options
+from hearsay.runs.resolve import check_options, workload_of
 from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
@@ -44,6 +42,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOpti
 from hearsay.system_under_test.gossip_raft.simulation.route import FAIR, MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.system_under_test.names import MS, SECOND, US
+from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, options
 from hearsay.workloads.log import WORKLOAD as RAW_LOG
 from hearsay.workloads.options import Setting
@@ -125,7 +124,8 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     fixed = {name: value for name, value in given.items() if value is not None}
     options = structs.replace(draft.options, **{"at_once": draft.at_once, **fixed})
     check_options(options)
-    drawn_options = _options(derive(seed, "swarm", "options"), workload_of(structs.replace(options, workload_options={})))
+    with_defaults = workload_of(structs.replace(options, workload_options={}))
+    drawn_options = _options(derive(seed, "swarm", "options"), with_defaults)
     options_chosen = (
         drawn_options | draft.options.workload_options | fixed.get("workload_options", {})
     )

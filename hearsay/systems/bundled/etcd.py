@@ -12,7 +12,18 @@ from contextlib import suppress
 from http.client import HTTPConnection, HTTPException
 from typing import Any, Literal
 
-from hearsay import Call, Failed, Node, Ok, Outcome, Step, System, find_program, in_steps
+from hearsay import (
+    STEP_WORKLOADS,
+    Call,
+    Failed,
+    Node,
+    Ok,
+    Outcome,
+    Step,
+    System,
+    find_program,
+    in_steps,
+)
 from hearsay.histories.call import Acquire, Poll, Read, Release, Send, Txn, Write
 
 
@@ -111,6 +122,7 @@ class Client:
 
 
 class Etcd(System):
+    workloads = (*STEP_WORKLOADS, "lock", "watch", "kafka")
     ports = ("client", "peer")
     files = ("data/member/wal/*.wal",)
     log_alarms = ("panic:", "data corruption")

@@ -9,7 +9,7 @@ the write of a client that has lost its lock.
 from time import sleep
 from typing import Any
 
-from hearsay import Call, Node, Outcome
+from hearsay import STEP_WORKLOADS, Call, Node, Outcome
 from hearsay.histories.call import Read
 from hearsay.systems.bundled import etcd
 
@@ -40,7 +40,7 @@ class Client(etcd.Client):
 
 
 class EtcdLock(etcd.Etcd):
-    default_workload = "set-full"
+    workloads = ("set-full", *STEP_WORKLOADS)
     lease: int = 2
     fenced: bool = False
 

@@ -113,6 +113,10 @@ def encode_step(step: Any) -> tuple[str, int, Any]:
 
 
 class Maelstrom(System):
+    workloads = (
+        *("register", "cas-register", "read-modify-write", "causal", "echo", "unique-ids", *SETS),
+        *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
+    )
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     messages = "lines"
     bin: str = ""

@@ -11,7 +11,18 @@ from typing import Literal
 
 import pymysql
 
-from hearsay import Call, Node, Outcome, Read, Step, System, Write, find_program, in_steps
+from hearsay import (
+    STEP_WORKLOADS,
+    Call,
+    Node,
+    Outcome,
+    Read,
+    Step,
+    System,
+    Write,
+    find_program,
+    in_steps,
+)
 
 SCHEMA = """
 create database if not exists hearsay;
@@ -71,7 +82,7 @@ class MariaDB(System):
     user = "mysql"  # MariaDB refuses to run as root.
     refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
     files = ("data/ib_logfile0",)
-    default_workload, default_nodes = "mini", 1
+    workloads, default_nodes = ("mini", *STEP_WORKLOADS), 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
 
     @property

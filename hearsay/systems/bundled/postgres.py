@@ -16,6 +16,7 @@ from typing import Any, Literal
 import psycopg
 
 from hearsay import (
+    STEP_WORKLOADS,
     Call,
     Node,
     Outcome,
@@ -90,7 +91,7 @@ class Postgres(System):
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
-    default_workload, default_nodes = "append", 1
+    workloads, default_nodes = ("append", *STEP_WORKLOADS), 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
 

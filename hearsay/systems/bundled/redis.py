@@ -15,6 +15,7 @@ from typing import Any
 import redis
 
 from hearsay import (
+    STEP_WORKLOADS,
     Add,
     Append,
     Call,
@@ -83,6 +84,7 @@ def numbers(answer: Any) -> Any:
 
 
 class RedisWithSentinel(System):
+    workloads = [name for name in STEP_WORKLOADS if name not in ("counter", "monotonic", "bank")]
     ports = ("redis", "sentinel")
     promises = "linearizable"
     files = ("appendonlydir/*.aof",)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, TypeAlias, overload
+from typing import Any, Final, TypeAlias, overload
 
 from hearsay.histories.call import (
     Add,
@@ -22,6 +22,13 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
+
+STEP_WORKLOADS: Final = (
+    *("register", "cas-register", "read-modify-write", "multi-register", "set", "set-full"),
+    *("broadcast", "list", "counter", "monotonic", "causal", "causal-reverse", "sequential"),
+    *("session-guarantees", "append", "wr", "mini", "insert", "long-fork", "bank", "echo"),
+)
+"""The names of the workloads whose calls ``in_steps`` can execute, for ``System.workloads``."""
 
 Step: TypeAlias = Read | Write | Append | Add
 """One of the basic operations into which a call is split; only a ``Read`` has an answer."""

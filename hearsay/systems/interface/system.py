@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from hearsay.workloads.base import Workload
 import abc
 from collections.abc import Awaitable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
@@ -16,6 +15,7 @@ from hearsay.nemesis.proxy.messages import Multiplexed
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.systems.interface.node import Node
+from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:
     from hearsay.runs.options import RunOptions

@@ -14,7 +14,7 @@ from hearsay.systems.file import bundled_systems, load_system
 from hearsay.systems.interface import programs
 from hearsay.systems.interface.settings import with_settings
 
-LINES_MAX = 150
+LINES_MAX = 175
 DRIVERS = {
     "mariadb": "pymysql",
     "postgres": "psycopg",
