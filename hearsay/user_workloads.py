@@ -36,6 +36,9 @@ def load_workload(place: str, settings: Mapping[str, Setting] | None = None) -> 
     """
     if place in _GIVEN:
         return _GIVEN[place]
+    file = place.rpartition(":")[0]
+    if file.endswith(".py") and not Path(file).is_file():
+        raise BadInput(f"--workload: {file}, which should define the workload, does not exist")
     if (listed := _LISTED.fullmatch(place)) is None:
         return _complete(load(place, Workload, "--workload"))
     system = with_settings(load(listed["system"], object, "--workload"), settings or {})
@@ -131,7 +134,8 @@ def _problem_of(chosen: Any) -> str:
         return f".checkers is {checkers!r:.80}, not a tuple of functions; one needs a comma"
     if model is None and not checkers:
         return " has neither a model nor checkers, so nothing would be judged"
-    for kind in shapes_of(chosen.answers):
+    kinds: Collection[object] = shapes_of(chosen.answers)
+    for kind in kinds:
         if not (isinstance(kind, type) and issubclass(kind, Call)):
             return f".answers has the key {kind!r}, which is not a class of calls"
     return ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -114,6 +114,10 @@ class History:
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
+
+    def __iter__(self) -> Iterator[Op]:
+        """Yield the operations, in the order in which they began."""
+        return iter(self.ops)
 
     def __post_init__(self) -> None:
         if isinstance(self.ops, tuple):

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, TypeVar
 
 from hearsay.histories.errors import NotAValue
-from hearsay.histories.user_calls import freeze_call
+from hearsay.histories.values import freeze_call
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import is_stock

@@ -54,18 +54,22 @@ class Analysis:
         return combine(self.verdicts.values())
 
 
-def analyze(run: RunDirectory, budget: Budget) -> Analysis:
+def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) -> Analysis:
     """Read the files of ``run``, and let every checker judge them.
 
+    Unless ``with_workload``, the workload's checkers are left out, and its file is not imported.
+
     Raises:
-        BadInput: ``run.json`` is broken or names an unknown workload.
+        BadInput: ``run.json`` is broken, or its workload is unknown or cannot be loaded.
         HistoryError: The journal or a trace is malformed.
     """
     record = run.read_record()
     try:
-        checkers = checkers_of(record.options)
+        checkers = checkers_of(record.options) if with_workload else ()
     except BadInput as error:
-        raise BadInput(f"{run.record}: {error}") from error
+        other = f"; or try 'hearsay check {run.journal} --workload FILE.py:NAME'"
+        hint = other if record.options.workload_place else ""
+        raise BadInput(f"{run.record}: {error}{hint}") from error
     journal = read_journal(run.journal)
     history = history_of(journal)
     inspector = inspect_run(run, record, journal.events, history)

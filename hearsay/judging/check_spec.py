@@ -160,7 +160,7 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
     if asked.staleness_max_seconds is not None and not is_bound:
         raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
     journaled = "" if opened is None else opened.workload
-    workload = getattr(asked.workload, "name", asked.workload)
+    workload: Any = getattr(asked.workload, "name", asked.workload)
     name = workload or asked.model or journaled or DEFAULT_MODEL
     # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)

@@ -129,7 +129,8 @@ def _shiviz(source: LoadedHistory) -> Iterable[str]:
         raise BadInput(
             f"--to shiviz: shows messages between nodes, so it needs a run; {source.name} is a file"
         )
-    analysis = analyze(source.run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    budget = Budget(deadline=deadline_after(CHECK_SECONDS))
+    analysis = analyze(source.run, budget, with_workload=False)
     return shiviz(messages_of(analysis).arrows, analysis.traces)
 
 

@@ -122,7 +122,7 @@ class Client:
 
 
 class Etcd(System):
-    workloads = (*STEP_WORKLOADS, "lock", "watch", "kafka")
+    workloads: Sequence[str] = (*STEP_WORKLOADS, "lock", "watch", "kafka")
     ports = ("client", "peer")
     files = ("data/member/wal/*.wal",)
     log_alarms = ("panic:", "data corruption")
