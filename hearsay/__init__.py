@@ -7,7 +7,7 @@
 * ``find_program`` finds a database's server, or says which package has it.
 * ``MaelstromNetwork`` and ``MaelstromClient`` connect nodes that speak Maelstrom's protocol.
 * ``History`` and ``Op`` are operations that happened, which tests can build.
-* ``check`` raises ``AssertionError`` with the evidence unless a history, or its file, is valid.
+* ``check`` judges a history, and ``run`` tests a system; both return a ``Judgement``.
 
 Each name is imported on first use, so that Hearsay's pytest plugin does not slow down unrelated
 test sessions.
@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from hearsay.checker.base import Inconsistent, Model
     from hearsay.checker.verdict import Anomaly
+    from hearsay.errors import BadInput, EnvironmentFailure, HarnessError, ReportError
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -46,9 +47,15 @@ if TYPE_CHECKING:
         Txn,
         Write,
     )
+    from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
     from hearsay.histories.values import freeze
+    from hearsay.library.check import check
+    from hearsay.library.judged_run import JudgedRun
+    from hearsay.library.judgement import Judgement
+    from hearsay.library.run import run
+    from hearsay.mistakes import UserCodeFailed
     from hearsay.systems.interface.fault import fault
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
@@ -56,7 +63,6 @@ if TYPE_CHECKING:
     from hearsay.systems.interface.system import Client, System
     from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
     from hearsay.systems.maelstrom.network import MaelstromNetwork
-    from hearsay.testing import check
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
     from hearsay.workloads.shapes import Shape
@@ -67,21 +73,28 @@ __all__ = [
     "Add",
     "Anomaly",
     "Append",
+    "BadInput",
     "Call",
     "Client",
     "CompareAndSet",
     "Contains",
     "Dequeue",
     "Enqueue",
+    "EnvironmentFailure",
     "Failed",
     "GenerateId",
+    "HarnessError",
     "History",
+    "HistoryError",
     "Inconsistent",
     "Increment",
     "Indeterminate",
+    "JudgedRun",
+    "Judgement",
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
+    "MalformedHistory",
     "Model",
     "Node",
     "Ok",
@@ -92,12 +105,15 @@ __all__ = [
     "Read",
     "Release",
     "Remove",
+    "ReportError",
     "Send",
     "Shape",
     "Step",
     "System",
     "Transfer",
     "Txn",
+    "UnreadableHistory",
+    "UserCodeFailed",
     "Workload",
     "Write",
     "check",
@@ -106,6 +122,7 @@ __all__ = [
     "freeze",
     "in_steps",
     "option",
+    "run",
 ]
 
 _ELSEWHERE: Final = {
@@ -125,7 +142,13 @@ _ELSEWHERE: Final = {
     "find_program": "systems.interface.programs",
     "freeze": "histories.values",
     "in_steps": "systems.interface.steps",
-    "check": "testing",
+    "check": "library.check",
+    "run": "library.run",
+    "Judgement": "library.judgement",
+    "JudgedRun": "library.judged_run",
+    **dict.fromkeys(("BadInput", "EnvironmentFailure", "HarnessError", "ReportError"), "errors"),
+    **dict.fromkeys(("HistoryError", "MalformedHistory", "UnreadableHistory"), "histories.errors"),
+    "UserCodeFailed": "mistakes",
     "Inconsistent": "checker.base",
     "Model": "checker.base",
     "History": "histories.history",

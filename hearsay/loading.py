@@ -5,9 +5,14 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from os import PathLike, fspath
 from pathlib import Path
 from types import ModuleType
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from hearsay.errors import BadInput
 from hearsay.mistakes import Raised, in_time
@@ -15,6 +20,9 @@ from hearsay.mistakes import Raised, in_time
 Kind = TypeVar("Kind")
 
 IMPORT_MAX_S: Final = 30.0
+
+_NAMED: Final[ContextVar[dict[str, object]]] = ContextVar("named")
+"""The objects that a Python program has handed in, by the texts that ``name_of`` gave them."""
 
 
 def names_code(text: str) -> bool:
@@ -31,6 +39,8 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     Raises:
         BadInput: There is no such file, module or name, it is of another kind, or the code fails.
     """
+    if isinstance(handed_in := _NAMED.get({}).get(where), kind):
+        return handed_in
     place, colon, name = where.rpartition(":")
     if not colon:
         place, name = where, kind.__name__.lower()
@@ -49,6 +59,53 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     return found
 
 
+@contextmanager
+def naming() -> Iterator[None]:
+    """Let ``load`` return the very objects that ``name_of`` names in this context."""
+    token = _NAMED.set({})
+    try:
+        yield
+    finally:
+        _NAMED.reset(token)
+
+
+def name_of(given: object, kind: type, option: str) -> str | None:
+    """Return the text for an option that a program gave as a text, a path, a class or an instance.
+
+    Options, ``run.json`` and commands hold only texts.  An object is named "FILE.py:NAME" after a
+    variable that holds it, or else after its class; in a notebook that is "__main__:NAME".  Call
+    this inside ``naming``.
+
+    Raises:
+        BadInput: It is not of this ``kind``, or the class cannot be called without arguments.
+    """
+    if given is None or isinstance(given, str | PathLike):
+        return None if given is None else fspath(given)
+    its_class = given if isinstance(given, type) else type(given)
+    if not issubclass(its_class, kind):
+        raise BadInput(f"{option}: {given!r:.60} is not a hearsay.{kind.__name__}")
+    holders = (
+        (scope, name) for scope in _scopes(its_class) for name in scope if scope[name] is given
+    )
+    fallback = next(_scopes(its_class)), its_class.__name__
+    scope, name = next((each for each in holders if not each[1].startswith("_")), fallback)
+    file = scope.get("__file__") or ""
+    place = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
+    where = f"{place}:{name}"
+    try:
+        _NAMED.get()[where] = in_time(given, seconds=IMPORT_MAX_S) if given is its_class else given
+    except Raised as error:
+        raise BadInput(f"{option}: {error}") from error
+    return where
+
+
+def _scopes(its_class: type) -> Iterator[dict[str, Any]]:
+    """Yield the globals of the module of a class, and then those of the callers."""
+    module = sys.modules.get(its_class.__module__)
+    yield dict(vars(module)) if module else {"__name__": its_class.__module__}
+    yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(None))
+
+
 def _imported(place: str) -> ModuleType:
     """Import the file or module ``place``; it is run only once, however often it is imported.
 
@@ -62,9 +119,9 @@ def _imported(place: str) -> ModuleType:
     if not place.endswith(".py"):
         return importlib.import_module(place)
     name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
-    known = sys.modules.get(name)
-    if known is not None and getattr(known, "__file__", None) == str(path):
-        return known
+    for known in (sys.modules.get(name), sys.modules.get("__main__")):
+        if known is not None and Path(getattr(known, "__file__", None) or "").resolve() == path:
+            return known
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
     assert spec.loader is not None

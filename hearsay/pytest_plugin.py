@@ -19,18 +19,42 @@ evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay sho
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
+import hearsay
+from hearsay.kernel_cache import use_kernel_cache
+
 if TYPE_CHECKING:
-    from hearsay.testing import CheckedHistory, LiveRuns, SimulatedRuns
+    from hearsay import JudgedRun, Judgement
 
 STORE: Final = "runs"
 MARKER: Final = "hearsay"
-EXPLANATIONS: Final = pytest.StashKey[list[str]]()
+TIME_S: Final = 10.0
+SEED: Final = 0
+"""The default seed.  It is fixed, so that a test makes the same calls and faults every time."""
+
+
+class NotValid(AssertionError):
+    """Raised when a run or history that must be valid is invalid or inconclusive."""
+
+
+@dataclass(frozen=True, slots=True)
+class Asserting:
+    """A function that calls ``judge``, and raises ``NotValid`` unless the verdict is valid."""
+
+    judge: Callable[..., Judgement]
+
+    def __call__(self, *arguments: Any, **options: Any) -> Judgement:
+        __tracebackhide__ = True
+        verdict = self.judge(*arguments, **options)
+        if not verdict:
+            raise NotValid(str(verdict))
+        return verdict
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -51,54 +75,53 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> LiveRuns:
-    """Return a function that runs a live cluster and fails the test unless the run is valid.
+def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
+    """Return ``hearsay.run``, made to fail the test unless the run is valid.
 
-    The arguments of ``hearsay_live(...)`` are options of ``hearsay run`` and override those of the
-    marker.  ``hearsay_live.judge(...)`` does the same, but returns the run whatever its verdict.
+    The arguments of ``hearsay_live(...)`` override the options of the marker.
+    ``hearsay_live.judge(...)`` does the same, but returns the run whatever its verdict.
     """
-    from hearsay.testing import LiveRuns  # noqa: PLC0415  Few sessions need it.
+    from hearsay.runs.store import RunStore
 
-    scratch = tmp_path / "hearsay"
-    return LiveRuns(
-        _options(request), _store(request), scratch, _explanations(request), request.module
-    )
+    defaults = {"seed": SEED, "time": TIME_S, "store": tmp_path / "hearsay", **_options(request)}
+
+    def judge(*system: Any, **options: Any) -> JudgedRun:
+        run = hearsay.run(*system, **{**defaults, **options})
+        if run or run.directory is None:
+            return run
+        kept = RunStore(_store(request)).adopt(run.directory)
+        return replace(run, directory=kept, report=run.report and kept.report)
+
+    return Asserting(judge)
 
 
 @pytest.fixture
-def hearsay_simulated(request: pytest.FixtureRequest) -> SimulatedRuns:
+def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     """Return a function that simulates a run and fails the test unless the run is valid.
 
     It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
     given are drawn from the seed.
     """
-    from hearsay.testing import SimulatedRuns  # noqa: PLC0415  Few sessions need it.
+    from hearsay.campaign.task import Task
+    from hearsay.library.progress import CHECK_SECONDS
+    from hearsay.runs.resolve import read_options
+    from hearsay.runs.store import RunStore
 
-    return SimulatedRuns(_options(request), _store(request), _explanations(request))
+    use_kernel_cache()
+    store, defaults = RunStore(_store(request)), _options(request)
+
+    def judge(**options: Any) -> JudgedRun:
+        given = read_options({**defaults, **options})
+        task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
+        return task.simulator.run(task, store, check_seconds=CHECK_SECONDS)
+
+    return Asserting(judge)
 
 
 @pytest.fixture
-def hearsay_check(request: pytest.FixtureRequest) -> CheckedHistory:
-    """Return a function that checks a history; the test fails unless the history is valid.
-
-    It takes a file in any format that ``hearsay check`` reads, or a sequence of operations, and the
-    name of the ``model`` or ``workload`` by which to judge them.
-    """
-    from hearsay.testing import CheckedHistory  # noqa: PLC0415  Few sessions need it.
-
-    return CheckedHistory(_explanations(request))
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(
-    item: pytest.Item,
-) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the explanations of runs that are not valid to the report of a failed test."""
-    report = yield
-    if report.when == "call" and report.failed:
-        for text in item.stash.get(EXPLANATIONS, []):
-            report.sections.append(("hearsay", text))
-    return report
+def hearsay_check() -> Asserting:
+    """Return ``hearsay.check``, made to fail the test unless the history is valid."""
+    return Asserting(hearsay.check)
 
 
 def _options(request: pytest.FixtureRequest) -> dict[str, Any]:
@@ -120,8 +143,3 @@ def _options(request: pytest.FixtureRequest) -> dict[str, Any]:
 def _store(request: pytest.FixtureRequest) -> Path:
     chosen = Path(request.config.getoption("--hearsay-store"))
     return request.config.rootpath / chosen
-
-
-def _explanations(request: pytest.FixtureRequest) -> list[str]:
-    explanations: list[str] = request.node.stash.setdefault(EXPLANATIONS, [])
-    return explanations

@@ -14,7 +14,7 @@ from hearsay.system_table import SYSTEMS
 if TYPE_CHECKING:
     from hearsay.campaign.task import Task
     from hearsay.campaign.work import Shrink, WorkerSettings
-    from hearsay.run_and_judge import JudgedRun
+    from hearsay.library.judged_run import JudgedRun
 
 
 class SmallRun(NamedTuple):

@@ -7,6 +7,7 @@ record counts; stored runs that no record refers to are deleted later.
 from __future__ import annotations
 
 import traceback
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, TypeAlias, assert_never
 
@@ -17,11 +18,12 @@ from hearsay.campaign.simulator import simulator_of
 from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
 from hearsay.errors import EnvironmentFailure, HarnessError
-from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError
-from hearsay.run_and_judge import JudgedRun, run_and_judge_live
+from hearsay.library.judged_run import JudgedRun
+from hearsay.library.run import RunWatcher, make_run
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
-from hearsay.runs.verdict_file import anomalies, sentence, word
+from hearsay.runs.verdict_file import anomalies
 from hearsay.system_table import BUILT_IN
 from hearsay.wall_clock import RunClock
 
@@ -149,16 +151,23 @@ def _crash(error: Exception) -> str:
     return f"a bug in Hearsay: {type(error).__name__}: {error} ({where})"
 
 
+class _Unattended(RunWatcher):
+    def judged(self, run: JudgedRun) -> None:
+        if run.incomplete is not None:
+            raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
+
+
 def _do(place: WorkerSettings, task: Task) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
-        return run_and_judge_live(
-            _store(place),
-            task.options(),
-            check_seconds=seconds,
-            keep_valid=keep,
-            campaign=place.campaign,
+        store = _store(place)
+        done = make_run(
+            store, task.options(), _Unattended(), check_seconds=seconds, campaign=place.campaign
         )
+        if done and not keep and done.directory is not None:
+            store.forget(done.directory)
+            return replace(done, directory=None, report=None)
+        return done
     return task.simulator.run(
         task, _store(place), check_seconds=seconds, keep_valid=keep, campaign=place.campaign
     )
@@ -166,19 +175,19 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
 
 def _word(done: JudgedRun) -> str:
     """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
-    return "environment" if of_verdict(done.verdict) is ExitCode.ENVIRONMENT else word(done.verdict)
+    return "environment" if done.exit_code is ExitCode.ENVIRONMENT else done.word
 
 
 def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     done = _do(place, task)
-    run = done.run
+    run = done.directory
     if done.is_unharmed and run is not None and place.keep != "all":
         _store(place).forget(run)
         run = None
     return Ran(
         task=task.number,
         verdict=UNHARMED if done.is_unharmed else _word(done),
-        sentence=sentence(done.verdict),
+        sentence=done.sentence,
         found=anomalies(done.verdicts),
         faults=done.faults,
         run=_name(run),
@@ -192,7 +201,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
         attempt=item.attempt,
         verdict=_word(done),
         found=anomalies(done.verdicts),
-        run=_name(done.run),
+        run=_name(done.directory),
         seconds=_seconds(clock),
     )
 

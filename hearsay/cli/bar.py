@@ -4,24 +4,28 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+from rich import progress as bars
 
 from hearsay.cli.terminal import Terminal
 from hearsay.cli.waiting import EXPLAINING
 from hearsay.histories.formats.source import sources_of
+from hearsay.library.progress import Progress
 
 
-class ProgressBar:
+class ProgressBar(Progress):
     """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
-    def __init__(self, path: Path) -> None:
-        self.progress = Progress(
-            TextColumn("{task.description}", markup=False),
-            BarColumn(),
-            TimeElapsedColumn(),
+    def __init__(self, path: Path | None) -> None:
+        self.progress = bars.Progress(
+            bars.TextColumn("{task.description}", markup=False),
+            bars.BarColumn(),
+            bars.TimeElapsedColumn(),
             console=Terminal(stderr=True),
             transient=True,
         )
+        if path is None:
+            self._task = self.progress.add_task("judging", total=None)
+            return
         size = sum(source.size() for source in sources_of(path))
         self._task = self.progress.add_task(f"reading {path.name}", total=size)
 

@@ -1,4 +1,4 @@
-"""The last step of commands that judge a run: store the verdict, and print a summary."""
+"""The last step of commands that judge a run: print a summary."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from rich.console import Console
 
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.stats import stats
+from hearsay.checker.verdict import Invalid, Valid
 from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import screen_width
-from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
-from hearsay.judging.analysis import Analysis
-from hearsay.report.from_run import store_verdict
+from hearsay.library.judged_run import JudgedRun
 from hearsay.report.text import (
     FAULTS_MAX,
     SCREEN_ROWS,
@@ -23,59 +23,50 @@ from hearsay.report.text import (
     reason_lines,
     rows_of,
 )
-from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import sentence
 
 
-def conclude(
-    store: RunStore,
-    run: RunDirectory,
-    analysis: Analysis,
-    console: Console,
-    more: Sequence[str] = (),
-) -> ExitCode:
-    """Store the verdict, write the report, print a summary, and return the exit code.
+def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> ExitCode:
+    """Print a summary of a run, and return its exit code.
 
     ``more`` holds extra lines to print at the end.  For an invalid run, the output is cut to fit on
     one screen; ``hearsay show`` and ``hearsay explain`` print the full details.
     """
-    stored = store_verdict(store, run, analysis)
-    analysis = stored.analysis
-    verdict = analysis.verdict
-    code = of_verdict(verdict)
+    verdict = run.overall
     is_invalid = isinstance(verdict, Invalid)
     width = screen_width(console)
-    counts = [_statistics_line(analysis)]
-    counts += [] if is_invalid else reason_lines(reasons_of(analysis.history))
-    vain = list(fault_lines(analysis.events, 1 if is_invalid else FAULTS_MAX))
-    warnings = [f"warning: {warning}" for warning in analysis.warnings]
-    said, style = style_verdict(verdict, sentence(verdict), analysis.record.options.bug)
+    counts = [_statistics_line(run)]
+    counts += [] if is_invalid else reason_lines(reasons_of(run.history))
+    vain = list(fault_lines(run.events, 1 if is_invalid else FAULTS_MAX))
+    warnings = [f"warning: {warning}" for warning in run.warnings]
+    said, style = style_verdict(verdict, sentence(verdict), run.options.bug)
     if is_invalid:
         vain, said = [in_rows(line, 1, width) for line in vain], in_rows(said, 4, width)
-    unsaved = [f"The verdict was not saved: {stored.unsaved}"] if stored.unsaved else []
-    proof, last = [], [f"report  {stored.report}"]
-    if code is not ExitCode.VALID:
-        last.append(f"repeat  {analysis.record.command}")
+    unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
+    proof, last = [], run.report_lines()
+    if not isinstance(verdict, Valid):
+        last.append(f"repeat  {run.command}")
         left = SCREEN_ROWS - rows_of(
             [*counts, *vain, *warnings, said, *unsaved, *last, *more], width
         )
         others = f"hearsay explain {run.path}"
-        proof = failure_lines(
-            analysis.verdicts, analysis.history, others, width=width, rows_max=left
-        )
+        proof = failure_lines(run.verdicts, run.history, others, width=width, rows_max=left)
     parts = (counts, ""), (vain + warnings, "yellow"), ([said], style), (proof, "")
     for lines, colour in (*parts, (unsaved, "yellow"), (last, ""), (more, "")):
         for line in lines:
             console.print(line, style=colour)
-    return code
+    if run.incomplete is not None:
+        console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
+    return run.exit_code
 
 
-def _statistics_line(analysis: Analysis) -> str:
+def _statistics_line(run: JudgedRun) -> str:
     """Return the counts of operations and faults, and the longest outage if any, in one line."""
-    counts = analysis.stats.counts
-    outage = max((window.length for window in analysis.stats.unavailable), default=0)
+    measured = stats(run.history)
+    counts = measured.counts
+    outage = max((window.length for window in measured.unavailable), default=0)
     unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
-    faults = format_count(len(analysis.history.suffered), "fault")
+    faults = format_count(len(run.history.suffered), "fault")
     return (
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown; {faults}{unanswered}"

@@ -8,7 +8,6 @@ from functools import partial
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.raft.life import ClusterLife, cluster_life
-from hearsay.checker.stats import Stats, stats
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
@@ -43,7 +42,6 @@ class Analysis:
     events: tuple[Event, ...]
     history: History
     verdicts: Mapping[str, Verdict]
-    stats: Stats
     life: ClusterLife
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
@@ -87,7 +85,6 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         events=journal.events,
         history=history,
         verdicts=verdicts,
-        stats=stats(history),
         life=cluster_life(traces),
         traces=traces,
         warnings=tuple(warnings),

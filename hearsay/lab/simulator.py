@@ -25,9 +25,10 @@ from hearsay.lab.shrinking.regression import (
     write_regression,
 )
 from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.library.judged_run import JudgedRun
 from hearsay.report.from_run import store_verdict
-from hearsay.run_and_judge import JudgedRun, run_and_judge_simulated
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import anomalies

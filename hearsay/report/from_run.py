@@ -41,13 +41,13 @@ class Stored:
 
     Attributes:
         analysis: The run's analysis, with any diagnoses added to its verdicts.
-        report: The path of the report, or why there is none.
+        no_report: The reason why the report was not written; empty if it was.
         unsaved: The reason why the verdict was not saved; empty if it was.
     """
 
     analysis: Analysis
-    report: str
-    unsaved: str
+    no_report: str = ""
+    unsaved: str = ""
 
 
 def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Stored:
@@ -68,12 +68,12 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
         messages, routes = Messages(arrows=(), remark=remark), {}
     else:
         unsaved = _save(store, run, analysis)
-    report = str(run.report)
+    no_report = ""
     try:
         _write_report(run, analysis, messages, routes)
     except ReportError as error:
-        report = f"none ({error})"  # The verdict stands even without a report.
-    return Stored(analysis=analysis, report=report, unsaved=unsaved)
+        no_report = str(error)  # The verdict stands even without a report.
+    return Stored(analysis=analysis, no_report=no_report, unsaved=unsaved)
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:

@@ -6,6 +6,8 @@ from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
+from hearsay.histories.values import freeze
+
 Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | None"
 """A value that EDN and JSON have in common.
 
@@ -54,3 +56,16 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     returned: bool = False
     unused: tuple[str, ...] = ()
     record: Any = None
+
+
+def freeze_data(data: Any) -> Any:
+    """Return ``Data`` as the value of a call or an answer.  Raises NotAValue."""
+    match data:
+        case Members():
+            return frozenset(map(freeze_data, data))
+        case list():
+            return tuple(map(freeze_data, data))
+        case dict():
+            return freeze({key: freeze_data(part) for key, part in data.items()})
+        case _:
+            return freeze(data)

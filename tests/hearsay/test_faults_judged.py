@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from hearsay import check
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
-from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
@@ -44,7 +44,7 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     again = analyze(run, Budget())
     assert again.verdicts["faults"] == vain
     assert isinstance(again.verdict, Inconclusive)
-    as_file = check_file(run.journal, FileOptions(), Budget(), as_json=True)
+    as_file = check(run.journal).exit_code
     assert as_file is ExitCode.INCONCLUSIVE
 
 

@@ -6,15 +6,15 @@ other tools (such as lin-kv). So new ones are covered automatically.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay import check
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError
@@ -87,6 +87,14 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
     return sorted(folder.iterdir())
 
 
+def code_of(path: Path, asked: CheckOptions) -> ExitCode:
+    names = ("model", "workload", "condition", "initial")
+    given = {name: value for name in names if (value := getattr(asked, name)) is not None}
+    if given.get("initial", "unknown") != "unknown":
+        given["initial"] = json.loads(given["initial"])
+    return check(path, **given).exit_code
+
+
 @pytest.mark.parametrize(
     "asked", QUESTIONS, ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}"
 )
@@ -94,7 +102,7 @@ def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path])
     judged = 0
     for path in files:
         try:
-            code = check_file(path, FileOptions(asked=asked), Budget(), as_json=True)
+            code = code_of(path, asked)
         except (BadInput, HistoryError):
             continue  # The check rejected the history as one of another workload.
         judged += 1
@@ -155,5 +163,5 @@ def test_an_answer_that_nothing_can_contradict_is_never_valid(
     asked, text = ALONE[answered]
     path = tmp_path / "history.txt"
     path.write_text(text)
-    code = check_file(path, FileOptions(asked=asked), Budget(), as_json=True)
+    code = code_of(path, asked)
     assert code is ExitCode.INCONCLUSIVE

@@ -148,7 +148,7 @@ def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong
     assert kept(suite) == (["register invalid"] if wrong else [])
     if wrong:
         done.stdout.fnmatch_lines(
-            ["repeat  hearsay run * --system */test_it.py:relay * --faults partition --time 3*"]
+            ["* repeat  hearsay run * --system */test_it.py:relay * --faults partition --time 3*"]
         )
 
 
@@ -168,7 +168,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     done = suite.runpytest_subprocess("--hearsay-store", "kept")
     done.assert_outcomes(passed=1, failed=1)
     done.stdout.fnmatch_lines(["*NotValid: Invalid: *"])
-    done.stdout.fnmatch_lines(["repeat  hearsay run *--bug read-skew*"])
+    done.stdout.fnmatch_lines(["* repeat  hearsay run *--bug read-skew*"])
     verdicts = {run.verdict for run in search_runs(suite.path / "kept")}
     assert {"invalid", "inconclusive"} <= verdicts
     assert (suite.path / "kept" / "latest-failed" / "run.json").is_file()
@@ -239,7 +239,7 @@ def test_whoever_does_not_use_it_pays_next_to_nothing(suite: pytest.Pytester) ->
 
         def test_nothing_heavy_was_loaded():
             assert "hearsay.pytest_plugin" in sys.modules
-            heavy = {"numpy", "grpc", "numba", "msgspec", "hearsay.testing"}
+            heavy = {"numpy", "grpc", "numba", "msgspec", "hearsay.library"}
             assert not heavy & set(sys.modules)
     """)
     quiet = ("-p", "no:hypothesispytest", "-p", "no:anyio")

@@ -11,14 +11,13 @@ from typing import Final
 
 import pytest
 
+from hearsay import check
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.judging.check_spec import CheckOptions
 from hearsay.judging.judge import judge
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.kinds import KINDS
@@ -185,8 +184,7 @@ def judged_alike(store: Path, simulated: Simulated) -> Verdict:
     run = store_run(store, simulated)
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
     for named in (None, plan.options.workload):
-        options = FileOptions(asked=CheckOptions(workload=named))
-        code = check_file(run.journal, options, Budget(), as_json=False)
+        code = check(run.journal, workload=named).exit_code
         assert code == of_verdict(verdict), (named, verdicts)
     return verdict
 

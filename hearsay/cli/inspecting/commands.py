@@ -80,37 +80,41 @@ def check(
     store: StoreOption = STORE,
 ) -> None:
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
-    from hearsay.cli.inspecting.check import FileOptions, check_target
-    from hearsay.judging.check_spec import CheckOptions, renamed_by
+    from msgspec import UNSET, Raw
+
+    from hearsay.cli.inspecting.check import check_file, check_run, require_options_for_runs
+    from hearsay.judging.check_spec import renamed_by
+    from hearsay.runs.target import history_file
 
     explains = context.info_name == "explain"
-    options = FileOptions(
-        asked=CheckOptions(
-            model=model,
-            workload=workload,
-            options=tuple(option or ()),
-            initial=initial,
-            condition=condition,
-            staleness_max_seconds=staleness_max,
-            jobs=jobs,
-            consistency_models=tuple(consistency_model or ()),
-            sequential_keys=sequential_keys,
-            linearizable_keys=linearizable_keys,
-        ),
-        format=file_format,
-        time_unit=time_unit,
-        renamed=renamed_by(rename or ()),
-        draw=draw,
-        report=shlex.join(("hearsay", *sys.argv[1:])) if report else "",
-        explain="" if explains else shlex.join(("hearsay", "explain", *sys.argv[2:])),
-        typed=_typed(context),
-    )
-    judge = check_target
-    if explains:
-        from hearsay.cli.inspecting.show import explain_target
+    if (file := history_file(target, store)) is None:
+        require_options_for_runs(_typed(context), target)
+        if not explains:
+            raise typer.Exit(check_run(target, store, seconds, as_json=json))
+        from hearsay.cli.inspecting.show import explain_run
 
-        judge = explain_target
-    raise typer.Exit(judge(target, options, seconds, store, as_json=json))
+        raise typer.Exit(explain_run(target, store, as_json=json))
+    options = {
+        "model": model,
+        "workload": workload,
+        "options": option,
+        "initial": UNSET if initial is None else Raw(initial.encode(errors="replace")),
+        "condition": condition,
+        "staleness_max": staleness_max,
+        "consistency_model": consistency_model,
+        "sequential_keys": sequential_keys,
+        "linearizable_keys": linearizable_keys,
+        "format": file_format,
+        "time_unit": time_unit,
+        "rename": renamed_by(rename or ()),
+        "jobs": jobs,
+        "seconds": seconds,
+        "report": report,
+        "draw": draw,
+        "command": shlex.join(("hearsay", *sys.argv[1:])),
+    }
+    explain = "" if explains else shlex.join(("hearsay", "explain", *sys.argv[2:]))
+    raise typer.Exit(check_file(file, options, as_json=json, explain=explain))
 
 
 def _typed(context: typer.Context) -> tuple[str, ...]:

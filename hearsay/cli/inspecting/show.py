@@ -9,11 +9,9 @@ from pathlib import Path
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.checker.base import Budget
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import Counts, Latency, stats
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.cli.inspecting.check import FileOptions, check_file
 from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
 from hearsay.errors import BadInput
@@ -29,9 +27,7 @@ from hearsay.report.text import (
     reason_lines,
 )
 from hearsay.runs.store import RunStore
-from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
-from hearsay.wall_clock import deadline_after
 
 
 def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
@@ -95,18 +91,8 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     return _code(verdict)
 
 
-def explain_target(
-    target: str, options: FileOptions, seconds: float, store: Path, *, as_json: bool
-) -> ExitCode:
-    """Print why a history file or a run is not valid, and return the exit code of its verdict."""
-    if (file := history_file(target, store)) is not None:
-        budget = Budget(deadline=deadline_after(seconds))
-        return check_file(file, options, budget, as_json=as_json)
-    options.require_none(target)
-    return _explain_run(target, store, as_json=as_json)
-
-
-def _explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
+def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
+    """Print why a run is not valid, and return the exit code of its verdict."""
     run = RunStore(store).find(name)
     if not run.verdict.exists():
         raise BadInput(f"{run.path}: not judged yet; to judge it: hearsay check {name}")

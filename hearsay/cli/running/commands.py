@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -54,7 +53,6 @@ def run(
     code = make_runs(
         options,
         store,
-        tuple(sys.argv[1:]),
         repeat=repeat,
         stop_on_violation=stop_on_violation,
         quiet=quiet,

@@ -228,7 +228,7 @@ def replay(
 
     first = RunStore(store).find(run)
     if not simulated and not first.read_record().is_simulated:
-        raise typer.Exit(replay_live(first, store, arguments))
+        raise typer.Exit(replay_live(first, store))
 
     from hearsay.lab.cli.replay import replay_simulated
 

@@ -12,11 +12,11 @@ from hearsay.cli.conclusion import conclude
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.judging.analysis import analyze
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
+from hearsay.library.judged_run import judge_run
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.wall_clock import deadline_after
@@ -63,5 +63,5 @@ def _simulated(
 ) -> tuple[ExitCode, RunDirectory]:
     record = record_of(plan.options, command, arguments, 0, world=plan.world, script=plan.script)
     run = write_run(runs, record, simulate(plan))
-    analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
-    return conclude(runs, run, analysis, console), run
+    judged = judge_run(runs, run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    return conclude(judged, console), run

@@ -18,7 +18,6 @@ from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.files import writing
 from hearsay.histories.quantities import format_count
-from hearsay.judging.analysis import analyze
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.shrinking.regression import (
@@ -30,6 +29,7 @@ from hearsay.lab.shrinking.regression import (
 from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in, steps_of
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
+from hearsay.library.judged_run import judge_run
 from hearsay.limits import not_one_of
 from hearsay.runs.provenance import record_of
 from hearsay.runs.record import RunRecord
@@ -171,10 +171,10 @@ def _store(
     write_regression(run.shrunk, regression)
     with writing(run.path):
         run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    judged = judge_run(runs, run, Budget(deadline=deadline_after(CHECK_SECONDS)))
     test = (
         f"test    {run.regression_test}",
         f"        (or copy {run.shrunk.name} to system_under_test/gossip_raft/mutants/shrunk: the"
         " tests run every file there)",
     )
-    return conclude(runs, run, analysis, console, test)
+    return conclude(judged, console, test)

@@ -36,6 +36,7 @@ from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
@@ -47,7 +48,6 @@ from hearsay.report.text import (
     reason_lines,
     rows_of,
 )
-from hearsay.run_and_judge import run_and_judge_simulated
 from hearsay.runs.options import GivenOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import read_verdicts, sentence, word
@@ -226,13 +226,13 @@ def judge(
         keep_valid=keep_valid,
         arguments=arguments,
     )
-    verdict, events = judged.verdict, judged.events
+    verdict, events = judged.overall, judged.events
     return JudgedSeed(
         seed=trial.seed,
         code=of_verdict(verdict),
         verdict=word(verdict),
         sentence=sentence(verdict),
-        run=None if judged.run is None else str(judged.run.path),
+        run=None if judged.path is None else str(judged.path),
         command=command,
         steps=simulated.steps,
         virtual_ns=simulated.time,

@@ -9,15 +9,13 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.cli.running.run import run_one
-from hearsay.cli.terminal import Terminal
-from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.lab.exploration.bug_hunt import CORRECT
 from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
+from hearsay.library.run import make_run
 from hearsay.runs.store import RunStore
-from hearsay.runs.verdict_file import anomalies, read_verdicts
+from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 RUN_SECONDS = 10.0
@@ -64,13 +62,9 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
     why_not = None if mutant is None else why_not_live(mutant)
     if why_not is not None:
         return LiveRow(bug=bug, why_not=why_not)
-    runs, arguments, quiet = RunStore(store), ("zoo", "--live"), Terminal(quiet=True)
     for number in range(1, runs_max + 1):
         options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
-        made = run_one(options, plan_faults(options), runs, arguments, quiet)
-        if made.is_cut_short:
-            raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
-        if found := anomalies(read_verdicts(made.run.verdict)):
+        if found := anomalies(make_run(RunStore(store), options).verdicts):
             return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)
 

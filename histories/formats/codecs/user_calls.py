@@ -26,9 +26,9 @@ from hearsay.histories.formats.codec import (
 )
 from hearsay.histories.formats.codecs.any import STOCK, first_fitting
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
-from hearsay.histories.formats.entry import HistoryEntry, Members
+from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
 from hearsay.histories.user_calls import all_classes, build_call, classes_seen_by, declared_fields
-from hearsay.histories.values import freeze, same
+from hearsay.histories.values import same
 
 _RESULT: Final = "result"
 
@@ -114,7 +114,7 @@ class UserCalls:
                 calling[entry.process] = entry
             elif (asked := calling.pop(entry.process, entry)).f in self._kinds:
                 try:
-                    is_news = not same(_value(entry.value), _value(asked.value))
+                    is_news = not same(freeze_data(entry.value), freeze_data(asked.value))
                     is_news = is_news or not self._arguments(asked)[1]
                 except NotAValue as error:
                     raise Unreadable(str(error), entry) from error
@@ -150,7 +150,7 @@ class UserCalls:
         return fields | _spread(value, [f for f in missing if not f.kw_only] or missing), True
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
-        kind, frozen = self._kinds[f], _value(fields)
+        kind, frozen = self._kinds[f], freeze_data(fields)
         return StoredCall(f, frozen) if kind is None else build_call(kind, frozen)
 
 
@@ -177,24 +177,12 @@ def _spread(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
 
 def _answer(asked: HistoryEntry, answered: HistoryEntry) -> Any:
     if _RESULT in (answered.record or ()):
-        return _value(answered.record[_RESULT])
+        return freeze_data(answered.record[_RESULT])
     match asked.value, answered.value:
         case [key, None], [again, answer] if key == again and not answered.returned:
-            return _value(answer)
+            return freeze_data(answer)
         case _:
-            return _value(answered.value)
-
-
-def _value(data: Any) -> Any:
-    match data:
-        case Members():
-            return frozenset(map(_value, data))
-        case list():
-            return tuple(map(_value, data))
-        case dict():
-            return freeze({key: _value(part) for key, part in data.items()})
-        case _:
-            return freeze(data)
+            return freeze_data(answered.value)
 
 
 def _plain(name: str) -> str:

@@ -7,12 +7,13 @@ from pathlib import Path
 
 import pytest
 
+from hearsay import JudgedRun
 from hearsay.campaign.spec import combinations, read_spec
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos, ProcessId
-from hearsay.run_and_judge import JudgedRun
+from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.checker.verdicts import valid
@@ -55,7 +56,7 @@ def test_a_run_is_unharmed_only_if_nothing_else_is_amiss(
     faults: Verdict, answers: Verdict, is_unharmed: bool
 ) -> None:
     verdicts = {"faults": faults, "answers": answers}
-    run = JudgedRun(run=None, command="", verdicts=verdicts, history=History(()), events=())
+    run = JudgedRun(verdicts=verdicts, history=History(()), options=RunOptions(seed=0))
     assert run.is_unharmed == is_unharmed
 
 

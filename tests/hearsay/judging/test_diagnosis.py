@@ -24,9 +24,9 @@ from hearsay.lab.diagnosis.stalls import MATCH
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.diagnosis.wrong_copies import COMPARE
 from hearsay.lab.shrinking.regression import read_regression
+from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.data import AnomalySpan, span_of
-from hearsay.run_and_judge import run_and_judge_simulated
 from hearsay.runs.store import RunStore
 from tests.golden_files import GoldenFiles
 
@@ -252,7 +252,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         simulated = simulate(read_regression(path).plan)
         verdict = run_and_judge_simulated(
             RunStore(tmp_path), simulated, "", check_seconds=600
-        ).verdict
+        ).overall
         assert isinstance(verdict, Invalid), path.stem
         first = verdict.anomalies[0]
         assert first.nodes, path.stem
@@ -279,8 +279,8 @@ def test_planted_bugs_are_diagnosed(
     task = Task(number=0, live=False, seed=seed, given=given)
     store = RunStore(tmp_path)
     done = task.simulator.run(task, store, check_seconds=60)
-    assert isinstance(done.verdict, Invalid)
-    assert any(said in anomaly.diagnosis for anomaly in done.verdict.anomalies)
+    assert isinstance(done.overall, Invalid)
+    assert any(said in anomaly.diagnosis for anomaly in done.overall.anomalies)
 
 
 @pytest.mark.parametrize(
@@ -290,6 +290,6 @@ def test_planted_bugs_are_diagnosed(
 )
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
     simulated = simulate(read_regression(SHRUNK / f"{bug}.json").plan)
-    verdict = run_and_judge_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).verdict
+    verdict = run_and_judge_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

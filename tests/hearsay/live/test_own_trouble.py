@@ -12,19 +12,17 @@ from typing import Any, NoReturn
 
 import pytest
 
-from hearsay import Call, Node, Ok, Outcome, Read, System, in_steps
+import hearsay
+from hearsay import Call, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
 from hearsay.campaign import work
 from hearsay.campaign.records import Ran
 from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
-from hearsay.driver.planning import live_options
 from hearsay.live import run as live
 from hearsay.live.loop_errors import LoopErrors
 from hearsay.nemesis.proxy.connection import Connection
-from hearsay.run_and_judge import JudgedRun, run_and_judge_live
-from hearsay.runs.resolve import read_options
-from hearsay.runs.store import CAMPAIGNS, RunStore
+from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.systems import client, processes
@@ -63,9 +61,10 @@ class Idle(System):
 
 def run(folder: Path, system: System, fault: str = "kill") -> JudgedRun:
     (schedule := folder / "faults.toml").write_text(FAULT.format(fault))
-    typed = {"system": "x.py", "nodes": 1, "time": 1, "workload": "set", "schedule": str(schedule)}
-    options = live_options(1, read_options(typed))
-    return run_and_judge_live(RunStore(folder / "runs"), options, check_seconds=60, system=system)
+    store = folder / "runs"
+    return hearsay.run(
+        system, nodes=1, time=1, workload="set", schedule=schedule, seed=1, store=store
+    )
 
 
 def failure_of(folder: Path, system: System, fault: str = "kill") -> tuple[str, int]:
@@ -216,7 +215,7 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     place = work.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
-    monkeypatch.setattr(work, "run_and_judge_live", broken)
+    monkeypatch.setattr(work, "make_run", broken)
     ran = work.perform(place, work.Run(task=Task(number=0, live=True, seed=1, given={})))
     assert isinstance(ran, Ran)
     assert ran.verdict == "environment"

@@ -60,7 +60,7 @@ def test_a_report_without_messages_is_a_report(
     monkeypatch.setattr(
         inspector, "capture", Mock(side_effect=RuntimeError("nobody listens today"))
     )
-    assert store_verdict(store, run, analysis).report == str(run.report)
+    assert store_verdict(store, run, analysis).no_report == ""
     assert "nobody listens today" in run.report.read_text(encoding="utf-8")
 
 
@@ -74,7 +74,7 @@ def test_a_report_that_cannot_be_written_leaves_the_verdict(
     run.verdict.unlink(missing_ok=True)
     monkeypatch.setattr(from_run, "replace_file", full)
     done = store_verdict(store, run, analysis)
-    assert "No space left on device" in done.report
+    assert "No space left on device" in done.no_report
     assert run.read_verdict() == done.analysis.verdict
 
 

@@ -3,24 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.verdict import Verdict
-from hearsay.cli.inspecting import check
-from hearsay.cli.inspecting.check import FileOptions, check_target
-from hearsay.cli.inspecting.show import explain_target
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.call import Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
-from hearsay.judging.check_spec import CheckOptions
 from hearsay.judging.judge import judge
+from hearsay.library import check
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import python
 
@@ -257,19 +252,17 @@ def test_a_small_file_is_judged_without_what_takes_long_to_import(
     program = (
         "import sys\n"
         "from pathlib import Path\n"
-        "from hearsay.checker.base import Budget\n"
-        "from hearsay.cli.inspecting.check import FileOptions, check_file\n"
-        "from hearsay.judging.check_spec import CheckOptions\n"
-        f"options = FileOptions(asked=CheckOptions(workload={workload!r}))\n"
-        f"code = check_file(Path({str(path)!r}), options, Budget(), as_json=True)\n"
+        "from hearsay.cli.inspecting.check import check_file\n"
+        f"options = {{'workload': {workload!r}}}\n"
+        f"code = check_file(Path({str(path)!r}), options, as_json=True, explain='')\n"
         f"print(code, [name for name in {without} if name in sys.modules])\n"
     )
     assert python("-c", program).splitlines()[-1] == "1 []"
 
 
-@pytest.mark.parametrize("command", [check_target, explain_target])
+@pytest.mark.parametrize("command", ["check", "explain"])
 def test_keys_that_are_searched_at_the_same_time_share_the_memory(
-    valid: Path, monkeypatch: pytest.MonkeyPatch, command: Callable[..., ExitCode]
+    valid: Path, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
     budgets: list[Budget] = []
 
@@ -278,8 +271,7 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
         return judge(checker, history, budget)
 
     monkeypatch.setattr(check, "judge", judged)
-    options = FileOptions(asked=CheckOptions(jobs=4))
-    assert command(str(valid), options, 60, valid.parent, as_json=True) is ExitCode.VALID
+    assert hearsay_here(command, valid, "--jobs", "4").returncode == 0
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 
 

@@ -7,21 +7,17 @@ import os
 import webbrowser
 from contextlib import nullcontext
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from hearsay import run_and_judge
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
-from hearsay.driver.planning import live_options, plan_faults
-from hearsay.errors import EnvironmentFailure
+from hearsay.driver.planning import live_options
 from hearsay.exit_codes import ExitCode
+from hearsay.library import run as library
 from hearsay.live.run import Incomplete
-from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.hearsay.cli.hearsay import hearsay_here
-from tests.hearsay.runs.test_index import INVALID, stored
 from tests.processes import ROOT
 
 
@@ -35,21 +31,19 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
 ) -> None:
     made, opened = list[Path](), list[str]()
 
-    def run_one(options: RunOptions, _: object, store: RunStore, *__: Any, **___: Any) -> Any:
-        run = stored(store.root, options, INVALID)
-        run.report.write_text("a report", encoding="utf-8")
+    async def run_live(_: object, run: RunDirectory, *__: object, **___: object) -> None:
+        run.journal.write_text("")
         made.append(run.report)
-        return command.MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=False)
 
     def browser(address: str) -> bool:
         opened.append(address)
         os.write(1, b"a remark of the browser")
         return False
 
-    monkeypatch.setattr(command, "run_one", run_one)
+    monkeypatch.setattr(library, "run_live", run_live)
     monkeypatch.setattr(webbrowser, "open", browser)
-    code = command.make_runs({"seed": 1}, tmp_path, (), repeat=2, open_report=open_report)
-    assert code is ExitCode.INVALID
+    code = command.make_runs({"seed": 1}, tmp_path, repeat=2, open_report=open_report)
+    assert code is ExitCode.INCONCLUSIVE
     assert len(made) == 2
     assert opened == ([made[-1].resolve().as_uri()] if open_report else [])
     said = capfd.readouterr().out
@@ -80,29 +74,30 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
             raise ending
         return ending
 
-    monkeypatch.setattr(command, "run_live", run_live)
+    monkeypatch.setattr(library, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     is_killed = isinstance(ending, KeyboardInterrupt)
     with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
-        command.run_one(options, plan_faults(options), RunStore(tmp_path), (), Terminal())
+        library.make_run(RunStore(tmp_path), options, command.TerminalWatcher(Terminal()))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
     said = f"not judged; to judge it: hearsay check {node.parents[1]}"
     assert (said in capsys.readouterr().out) == is_killed
 
 
-def test_an_interrupted_run_of_a_campaign_keeps_no_data_of_its_nodes(
+def test_an_interrupted_run_interrupts_the_program_that_made_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run_live(_: object, run: RunDirectory, *__: object, **___: object) -> Incomplete:
         (run.nodes / "n0" / "data").mkdir(parents=True)
         (run.nodes / "n0" / "server.log").write_text("ready")
+        run.journal.write_text("")
         return Incomplete("interrupted", ExitCode.INCONCLUSIVE)
 
-    monkeypatch.setattr(run_and_judge, "run_live", run_live)
+    monkeypatch.setattr(library, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
-    with pytest.raises(EnvironmentFailure, match="interrupted"):
-        run_and_judge.run_and_judge_live(RunStore(tmp_path), options, check_seconds=1)
+    with pytest.raises(KeyboardInterrupt):
+        library.make_run(RunStore(tmp_path), options)
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert [path.name for path in node.iterdir()] == ["server.log"]
 

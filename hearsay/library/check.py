@@ -1,0 +1,420 @@
+"""``hearsay.check``: judge a history file, a stored run, or operations in memory."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from os import PathLike
+from pathlib import Path
+from textwrap import shorten
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+from msgspec import UNSET
+
+from hearsay.checker.base import Budget, Model
+from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdict import (
+    Cause,
+    Inconclusive,
+    Invalid,
+    Valid,
+    Verdict,
+    combine,
+    leaving_out,
+)
+from hearsay.errors import BadInput, ReportError
+from hearsay.files import replace_file
+from hearsay.histories.beginning import tells_only_beginning
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.codec import Codec
+from hearsay.histories.formats.in_memory import are_entries, read_items
+from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
+from hearsay.histories.formats.times import UNTIMED, unit_note
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_call
+from hearsay.histories.op import Op
+from hearsay.histories.time_units import UNITS
+from hearsay.judging.check_spec import (
+    NOTHING_ASKED,
+    UNKNOWN,
+    CheckOptions,
+    CheckSpec,
+    check_spec_of,
+)
+from hearsay.judging.hints import beginning_hint, options_for
+from hearsay.judging.judge import checks_of_journal, judge
+from hearsay.kernel_cache import use_kernel_cache
+from hearsay.library.judgement import Judgement
+from hearsay.library.progress import CHECK_SECONDS, Progress, budget_of
+from hearsay.limits import check_number, not_one_of
+from hearsay.loading import name_of, naming
+from hearsay.runs.target import history_file
+
+if TYPE_CHECKING:
+    from hearsay.workloads.base import Workload
+
+_NO_REGISTER: Final = (
+    "this is not the history of a register: name a model with --model, or a workload with "
+    "--workload"
+)
+
+
+@naming()
+def check(
+    history: str | PathLike[str] | History | Iterable[Op] | Iterable[Mapping[str, Any]],
+    *,
+    model: str | Model[Any] | type[Model[Any]] | None = None,
+    workload: str | Workload | type[Workload] | None = None,
+    options: Mapping[str, object] | Sequence[str] = (),
+    initial: object = UNSET,
+    condition: str | None = None,
+    staleness_max: float | None = None,
+    consistency_model: str | Sequence[str] = (),
+    sequential_keys: bool = False,
+    linearizable_keys: bool = False,
+    format: str | None = None,  # noqa: A002  Users know it by this name.
+    time_unit: str | None = None,
+    rename: Mapping[str, str] | None = None,
+    jobs: int = 1,
+    seconds: float = CHECK_SECONDS,
+    report: bool | str | PathLike[str] | None = None,
+    draw: str | PathLike[str] | None = None,
+    store: str | PathLike[str] = "runs",
+    command: str = "",
+    progress: Progress | None = None,
+) -> Judgement:
+    """Judge a history, and return a verdict that is true only if the history is valid.
+
+    ```python
+    verdict = hearsay.check(
+        [
+            {"process": 0, "f": "write", "value": 1, "start": 0.0, "end": 0.1},
+            {"process": 0, "f": "write", "value": 2, "start": 0.2},    # It timed out.
+            {"process": 1, "f": "read", "value": 2, "start": 0.3, "end": 0.4},
+        ],
+        model="register",
+    )
+    assert verdict
+    ```
+
+    **A dict for each operation** has these fields; the dicts may come in any order.
+
+    | field | meaning |
+    |---|---|
+    | `f` | the name of the call: "read", "write", "cas" ... |
+    | `key`, `value` | its object, if there are several, and its argument; `[old, new]` for "cas" |
+    | `result` | its answer; a read may give that as its `value` |
+    | `start`, `end` | floats are seconds, integers nanoseconds; a `datetime` will do, too |
+    | `outcome` | "ok", "fail" (it certainly had no effect) or "unknown" |
+    | `error` | the reason why it is not ok |
+    | `process` | the number or name of its client; by default each has a client of its own |
+
+    The outcome is "unknown" if there is no `end` or there is an `error`, and otherwise "ok".
+    Values are whatever JSON can hold, sets and bytes.
+
+    **Jepsen's entries** are dicts, too, as in its files: one with the `type` "invoke", and a later
+    one with "ok", "fail" or "info".
+
+    Args:
+        history: The path of a file in any format that `hearsay check` reads; a stored run, by its
+            directory or its name ("latest"); a `History`; or `Op` objects or dicts.
+        model: The model that the history must be linearizable against: a name from
+            `hearsay models`, "FILE.py:NAME", or a `Model` or its class.  The default is the
+            workload of a run, or else "cas-register".
+        workload: The workload whose checkers judge instead; it is given like `model`.
+        options: The options of that workload, as for `--option`.
+        initial: The contents of the objects at the beginning: one value for all, a dict by key,
+            `None` if they were empty, or "unknown" to accept whatever was read first.
+        condition: "linearizable", "sequential", "regular", "safe", "monotonic-reads" or
+            "bounded-staleness".
+        staleness_max: The seconds by which a read may be stale, for "bounded-staleness".
+        consistency_model: The isolation that transactions must have, such as "serializable"; or
+            several.
+        sequential_keys: Assume that each register in transactions is sequentially consistent.
+        linearizable_keys: Assume that each register in transactions is linearizable.
+        format: The format of the file; by default it is detected.
+        time_unit: The unit of the times: "s", "ms", "us" or "ns"; by default it is guessed.
+        rename: Names of calls in the history, each with the name to read it as.
+        jobs: Search this many keys in parallel.
+        seconds: The verdict is inconclusive if checking takes longer than this.
+        report: Write the HTML report to this path, or beside the file if it is `True`.  A stored
+            run that is judged by its own options gets a new report and verdict unless it is
+            `False`.
+        draw: Write a picture (SVG) of each dependency cycle to this directory.
+        store: The directory in which runs are looked up.
+        command: The command line that the report quotes for checking again.
+        progress: The command line passes its display here.
+
+    Raises:
+        BadInput: An option is wrong, or the history has calls that the model does not know.
+        UserCodeFailed: Your model, workload or checker has a mistake; the message gives its line.
+        MalformedHistory: The history is broken; the message names the line or item, and the field.
+        UnreadableHistory: The file cannot be read.
+    """
+    use_kernel_cache()
+    _require_sane(format, time_unit, seconds, staleness_max)
+    asked = CheckOptions(
+        model=name_of(model, Model, "model"),
+        workload=_name_of_workload(workload),
+        options=_settings(options),
+        initial=_as_typed(initial),
+        condition=condition,
+        staleness_max_seconds=staleness_max,
+        jobs=jobs,
+        consistency_models=_several(consistency_model),
+        sequential_keys=sequential_keys,
+        linearizable_keys=linearizable_keys,
+    )
+    progress, renamed, file = progress or Progress(), _Renamed(rename or {}), None
+    budget = budget_of(seconds, progress)
+    if isinstance(history, str | PathLike):
+        file = history_file(str(history), Path(store))
+        if file is None:
+            from hearsay.library.judged_run import judge_run
+            from hearsay.runs.store import RunStore
+
+            runs = RunStore(Path(store))
+            run = runs.find(str(history))
+            if asked == NOTHING_ASKED and not (format or time_unit or rename or draw):
+                judged = judge_run(runs, run, budget, writes=report is not False)
+                return (
+                    _with_report(judged, report) if isinstance(report, str | PathLike) else judged
+                )
+            file = run.journal
+        opened = opening_of(file)
+        read = partial(read_history, file, format=format, progress=progress.read)
+    else:
+        items = _listed(history)
+        opened = None if are_entries(items) else Opened()
+        read = partial(read_items, items)
+    spec = check_spec_of(asked, opened)
+    if draw is not None and not _is_of_transactions(spec):
+        raise BadInput(f"--draw works only for transactions, and {spec.name} has none")
+    name = "the history" if file is None else str(file)
+    reading = _read(name, partial(read, rename=renamed, time_unit=time_unit), renamed, spec)
+    budget = replace(budget, bytes_max=budget.bytes_max // jobs)
+    progress.judging(len(reading.history.ops))
+    judgement = replace(_judge(name, reading, asked, spec, budget), command=command)
+    if draw is not None:
+        _draw_cycles(spec, judgement.history, replace(budget, explaining=None), Path(draw))
+    if report is True:
+        report = "report.html" if file is None else f"{file}.report.html"
+    return _with_report(judgement, report) if report else judgement
+
+
+class _Renamed(dict[str, str]):
+    """Maps old function names to new ones; ``unused`` holds the old names never looked up."""
+
+    def __init__(self, renamed: Mapping[str, str]) -> None:
+        super().__init__(renamed)
+        self.unused = set(renamed)
+
+    def get(self, name: str, default: str) -> str:  # type: ignore[override]  # Always given a default.
+        self.unused.discard(name)
+        return super().get(name, default)
+
+
+def _require_sane(
+    format_: str | None, time_unit: str | None, seconds: float, staleness_max: float | None
+) -> None:
+    if format_ is not None and format_ not in FORMATS:
+        raise BadInput(f"--format: {not_one_of(format_, FORMATS)}")
+    if time_unit is not None and time_unit not in UNITS:
+        raise BadInput(f"--time-unit: {not_one_of(time_unit, UNITS)}")
+    check_number("seconds", seconds)
+    check_number("staleness-max", staleness_max or 0)
+
+
+def _name_of_workload(workload: object) -> str | None:
+    if workload is None or isinstance(workload, str):
+        return workload
+    from hearsay.workloads.base import Workload
+
+    return name_of(workload, Workload, "workload")
+
+
+def _settings(options: Mapping[str, object] | Sequence[str]) -> tuple[str, ...]:
+    if isinstance(options, Mapping):
+        return tuple(f"{name}={value}" for name, value in options.items())
+    return _several(options)
+
+
+def _several(texts: str | Sequence[str] | None) -> tuple[str, ...]:
+    return (texts,) if isinstance(texts, str) else tuple(texts or ())
+
+
+def _as_typed(initial: object) -> str | None:
+    """Return ``initial`` as the text of ``--initial``; a ``msgspec.Raw`` is that text already."""
+    if initial is UNSET or initial == UNKNOWN:
+        return None if initial is UNSET else UNKNOWN
+    try:
+        return msgspec.json.encode(initial).decode(errors="replace")
+    except TypeError as error:
+        raise BadInput(f"--initial: {error}") from error
+
+
+def _listed(history: object) -> History | Sequence[object]:
+    if isinstance(history, History):
+        return history
+    if isinstance(history, Mapping | bytes) or not isinstance(history, Iterable):
+        raise BadInput(
+            f"history: {history!r:.60} is not a path, a History, or a list of Op objects or dicts"
+        )
+    return list(history)
+
+
+def _read(
+    path: str, read: Callable[[Codec], Reading], renamed: _Renamed, spec: CheckSpec
+) -> Reading:
+    """Read a history as ``spec`` says.  If its calls do not fit, the error suggests options."""
+    try:
+        reading = read(spec.codec)
+    except MalformedHistory as error:
+        if error.field == "f" and (fitting := options_for(read)):
+            if spec.is_default:
+                raise BadInput(f"{path}: {_NO_REGISTER}; it fits {fitting}") from error
+            raise BadInput(f"{error}; as it is, the file fits {fitting}") from error
+        raise
+    if renamed.unused:
+        raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
+    known = spec.codec.vocabulary
+    for op in reading.history.first_of_each_function():
+        if not known.knows(op.call):
+            call = shorten(describe_call(op.call), 100, placeholder=" ...")
+            if not spec.is_default:
+                raise BadInput(
+                    f"{path}: op {op.index} is {call!r}, but {spec.name} knows only {known}"
+                )
+            fit = f"; it fits {fitting}" if (fitting := options_for(read)) else ""
+            raise BadInput(f"{path}: op {op.index} is {call!r}, so {_NO_REGISTER}{fit}")
+    return reading
+
+
+def _judge(
+    path: str, reading: Reading, asked: CheckOptions, spec: CheckSpec, budget: Budget
+) -> Judgement:
+    if asked.staleness_max_seconds is not None and reading.timed and not reading.time_unit:
+        reading = replace(reading, notes=(*reading.notes, unit_note("ns")))
+    history = spec.add_initial_state(reading.history)
+    verdicts = _verdicts(path, reading, history, spec, budget)
+    is_beginning_given = asked.initial is not None or _is_written(spec, verdicts)
+    return Judgement(
+        verdicts=verdicts,
+        history=history,
+        events=reading.events,
+        notes=_remarks(verdicts, reading, is_beginning_given=is_beginning_given),
+        warnings=() if reading.torn is None else (f"{path}: {reading.torn}",),
+        _title=Path(path).name,
+        _configuration={
+            "file": path,
+            "format": reading.format,
+            "judged by": spec.name,
+            **{f"left out: {reason}": count for reason, count in reading.left_out},
+            **({"notes": " ".join(reading.notes)} if reading.notes else {}),
+        },
+        _is_timed=reading.timed,
+    )
+
+
+def _verdicts(
+    path: str, reading: Reading, history: History, spec: CheckSpec, budget: Budget
+) -> dict[str, Verdict]:
+    if not reading.history.ops:
+        nothing = Inconclusive(Cause.NOTHING_TO_CHECK, f"{path} holds no operations")
+        return {spec.checkers[0].name: nothing}
+    if history is not reading.history and (why := _only_initial(reading.history, spec)):
+        return {spec.checkers[0].name: Inconclusive(Cause.NOTHING_TO_CHECK, why)}
+    checkers = [
+        replace(each, timed=reading.timed) if isinstance(each, WeakerChecker) else each
+        for each in spec.checkers
+    ]
+    verdicts = {each.name: judge(spec.from_beginning(each), history, budget) for each in checkers}
+    if spec.is_run:
+        checks = checks_of_journal(reading.events, reading.history, {})
+        verdicts |= {name: check() for name, check in checks.items()}
+        if isinstance(combine(verdicts.values()), Invalid):
+            from hearsay.judging.diagnosis import add_diagnoses, diagnose_by_faults
+
+            diagnose = partial(diagnose_by_faults, history)
+            verdicts = {name: add_diagnoses(each, diagnose) for name, each in verdicts.items()}
+    return {name: leaving_out(verdict, reading.left_out) for name, verdict in verdicts.items()}
+
+
+def _only_initial(history: History, spec: CheckSpec) -> str:
+    """Return a message if nothing can be checked because reads saw only initial values.
+
+    Otherwise return "".
+    """
+    if not history.observations():
+        return "no operation saw anything, except for the contents that --initial gives"
+    if spec.is_initial_unknown and tells_only_beginning(history):
+        return (
+            "--initial unknown accepts each key's first read, and there is no later read to check"
+        )
+    return ""
+
+
+def _remarks(
+    verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_given: bool
+) -> tuple[str, ...]:
+    """Return the notes on how the file was read, and a hint if initial values may be at fault.
+
+    ``is_beginning_given`` is true if the initial values are not in doubt, for example because the
+    user gave ``--initial``.
+    """
+    if isinstance(combine(verdicts.values()), Valid):
+        return tuple(note for note in reading.notes if note != UNTIMED)  # No events are shown.
+    hint = "" if is_beginning_given else beginning_hint(reading.history)
+    return tuple(remark for remark in (hint, *reading.notes) if remark)
+
+
+def _is_written(spec: CheckSpec, verdicts: Mapping[str, Verdict]) -> bool:
+    """Return whether this is a history of transactions in which every value read was also written.
+
+    Such a history needs no hint to use ``--initial``. A read may come before its write in the file,
+    but only because files of transactions are often not in order of time.
+    """
+    return _is_of_transactions(spec) and not any(
+        anomaly.kind == "garbage-read"
+        for verdict in verdicts.values()
+        if isinstance(verdict, Invalid)
+        for anomaly in verdict.anomalies
+    )
+
+
+def _is_of_transactions(spec: CheckSpec) -> bool:
+    return any(isinstance(checker, TransactionChecker) for checker in spec.checkers)
+
+
+def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path) -> None:
+    """Write an SVG picture of each dependency cycle into ``folder``.
+
+    Raises:
+        BadInput: The folder cannot be written.
+    """
+    from hearsay.checker.transactions.drawing import draw
+
+    (checker,) = (each for each in spec.checkers if isinstance(each, TransactionChecker))
+    judgement = checker.judgement(history, budget)
+    cycles = [
+        (finding.kind, picture)
+        for finding in judgement.findings
+        for picture in draw(finding, judgement.words)
+    ]
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        for number, (kind, picture) in enumerate(cycles, start=1):
+            replace_file(folder / f"{number:02}-{kind}.svg", picture.encode())
+    except OSError as error:
+        raise BadInput(f"--draw {folder}: {error.strerror}") from error
+
+
+def _with_report(judgement: Judgement, path: str | PathLike[str]) -> Judgement:
+    try:
+        return replace(judgement, report=judgement.write_report(path))
+    except ReportError as error:  # The verdict stands even without a report.
+        return replace(judgement, no_report=str(error))

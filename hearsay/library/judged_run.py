@@ -1,0 +1,108 @@
+"""A run that is over, with its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.exit_codes import ExitCode, of_verdict, worst
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.judging.analysis import analyze
+from hearsay.library.judgement import Judgement
+from hearsay.report.from_run import Stored, store_verdict
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory, RunStore
+
+if TYPE_CHECKING:
+    from hearsay.live.run import Incomplete
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)
+class JudgedRun(Judgement):
+    """The run that `run` returns.  It is a `Judgement`, and so is true only if the run is valid.
+
+    It has the `history`, the path of the `report`, and the `command` that repeats it.
+
+    Attributes:
+        options: The options with which it was made, such as `options.seed`.
+        directory: Its files (see `path`); `None` if they were not kept.
+        incomplete: The `reason` why it ended early, if it did.
+        unsaved: The reason why its verdict could not be stored; else "".
+    """
+
+    options: RunOptions
+    directory: RunDirectory | None = None
+    incomplete: Incomplete | None = None
+    unsaved: str = ""
+
+    @property
+    def verdict(self) -> Self:
+        """The verdict: the run itself, since it is a `Judgement`."""
+        return self
+
+    @property
+    def path(self) -> Path | None:
+        """The directory with its journal, its report and the logs of its nodes."""
+        return None if self.directory is None else self.directory.path
+
+    @property
+    def faults(self) -> tuple[str, ...]:
+        """The kinds of the faults that were injected, each once, in alphabetical order."""
+        kinds = {event.kind for event in self.events if isinstance(event, FaultBegan)}
+        return tuple(sorted(kinds))
+
+    @property
+    def is_unharmed(self) -> bool:
+        """True if the run is inconclusive for one reason only: no fault took effect."""
+        match {name: one for name, one in self.verdicts.items() if not isinstance(one, Valid)}:
+            case {"faults": Inconclusive(cause=Cause.NOTHING_TO_CHECK), **others}:
+                return not others
+            case _:
+                return False
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The command's exit code; never 0 for a run that is incomplete."""
+        code = of_verdict(self.overall)
+        return code if self.incomplete is None else worst((code, self.incomplete.code))
+
+    def _lines(self) -> Iterator[str]:
+        yield from Judgement._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
+        if self.incomplete is not None:
+            yield f"The run is incomplete: {self.incomplete.reason}."
+        if self.path is not None:
+            yield f"run     {self.path}"
+        yield f"repeat  {self.command}"
+
+    def _page(self) -> str:
+        if self.report is not None and self.report.is_file():
+            return self.report.read_text(encoding="utf-8")
+        return Judgement._page(self)  # noqa: SLF001  The same.
+
+
+def judge_run(
+    store: RunStore, run: RunDirectory, budget: Budget, *, writes: bool = True
+) -> JudgedRun:
+    """Judge a stored run from its files; if ``writes``, store its verdict and write its report.
+
+    Raises:
+        BadInput, HistoryError: See ``analyze``.
+    """
+    analysis = analyze(run, budget)
+    stored = store_verdict(store, run, analysis) if writes else Stored(analysis=analysis)
+    return JudgedRun(
+        verdicts=stored.analysis.verdicts,
+        history=analysis.history,
+        events=analysis.events,
+        warnings=analysis.warnings,
+        command=analysis.record.command,
+        report=run.report if writes and not stored.no_report else None,
+        no_report=stored.no_report,
+        options=analysis.record.options,
+        directory=run,
+        unsaved=stored.unsaved,
+    )

@@ -1,0 +1,152 @@
+"""The verdict on a history, as a value that Python programs and the command line both use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from html import escape
+from os import PathLike
+from pathlib import Path
+from typing import Final
+
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
+from hearsay.errors import ReportError
+from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.files import replace_file, writing
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.history import History
+from hearsay.report.text import explanation_lines
+from hearsay.runs.verdict_file import encode_verdicts, sentence, word
+
+EMBEDDED_OPS_MAX: Final = 20_000
+"""A notebook shows the report of a history of at most this many operations, and stores it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)
+class Judgement:
+    """The verdict that `check` returns.  It is true only if the history is valid.
+
+    ```python
+    verdict = hearsay.check("history.edn", model="register")
+    if not verdict:                  # Invalid, or inconclusive.
+        print(verdict)               # The sentence, and the operations that prove it.
+        verdict.write_report("report.html")
+    ```
+
+    `repr` gives the same text as `str`, so a failed `assert verdict` shows the evidence.  A
+    notebook shows it with the report.
+
+    Attributes:
+        verdicts: The verdict of each checker, by its name.
+        history: The operations that were judged.
+        events: The journal, if the history has one: operations, faults and notes.
+        notes: Remarks on how the history was read, and hints.
+        warnings: The parts of files that were left out, and the ways in which a run tested less
+            than was asked, such as a missed rate.
+        command: The command line that repeats the check or the run; "" if there is none.
+        report: The path of the HTML report, if one was written.
+        no_report: The reason why a report that was due could not be written; else "".
+    """
+
+    verdicts: Mapping[str, Verdict]
+    history: History
+    events: Sequence[Event] = ()
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    command: str = ""
+    report: Path | None = None
+    no_report: str = ""
+    _title: str = "history"
+    _configuration: Mapping[str, object] = field(default_factory=dict)
+    _is_timed: bool = True
+
+    @property
+    def overall(self) -> Verdict:
+        """The verdicts of all checkers in one: invalid beats inconclusive, which beats valid."""
+        return combine(self.verdicts.values())
+
+    @property
+    def word(self) -> str:
+        """One of "valid", "invalid" and "inconclusive"."""
+        return word(self.overall)
+
+    @property
+    def sentence(self) -> str:
+        """The verdict in one sentence, which begins with "Valid", "Invalid" or "Inconclusive"."""
+        return sentence(self.overall)
+
+    @property
+    def anomalies(self) -> tuple[Anomaly, ...]:
+        """The violations in the order in which they became visible; at most ten of each kind."""
+        overall = self.overall
+        return overall.anomalies if isinstance(overall, Invalid) else ()
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The command's exit code: 0 valid, 1 invalid, 3 inconclusive, 4 if Hearsay failed."""
+        return of_verdict(self.overall)
+
+    def to_json(self) -> str:
+        """Return the verdict of each checker with its evidence, as `--json` prints it."""
+        return encode_verdicts(self.verdicts, self.warnings).decode()
+
+    def write_report(self, path: str | PathLike[str]) -> Path:
+        """Write the report, one HTML file that needs no other, and return its path.
+
+        Raises:
+            ReportError: It could not be made or written.
+        """
+        file, page = Path(path), self._page()
+        with writing(file, ReportError):
+            replace_file(file, page.encode("utf-8", "xmlcharrefreplace"))
+        return file
+
+    def __bool__(self) -> bool:
+        return self.exit_code is ExitCode.VALID
+
+    def __str__(self) -> str:
+        return "\n".join((self.sentence, *self._lines()))
+
+    __repr__ = __str__
+
+    def _repr_html_(self) -> str:
+        evidence = escape("\n".join(self._lines()))
+        shown = (
+            f'<p><strong style="color: {_IN_HTML[self.word]}">{escape(self.sentence)}</strong></p>'
+            f'<pre style="white-space: pre-wrap">{evidence}</pre>'
+        )
+        if not 0 < len(self.history.ops) <= EMBEDDED_OPS_MAX:
+            return shown
+        return (
+            f"{shown}<details{' open' * bool(self.anomalies)}><summary>Report</summary>"
+            f'<iframe sandbox="allow-scripts" style="width: 100%; height: 40em; border: 0"'
+            f' srcdoc="{escape(self._page())}"></iframe></details>'
+        )
+
+    def report_lines(self) -> list[str]:
+        """Return a line that says where the report is or why there is none, if one was due."""
+        if self.no_report:
+            return [f"report  none ({self.no_report})"]
+        return [] if self.report is None else [f"report  {self.report}"]
+
+    def _lines(self) -> Iterator[str]:
+        yield from explanation_lines(self.verdicts, self.history)
+        yield from self.notes
+        yield from (f"warning: {warning}" for warning in self.warnings)
+        yield from self.report_lines()
+
+    def _page(self) -> str:
+        from hearsay.report.from_history import render_history
+
+        return render_history(
+            self.history,
+            self.verdicts,
+            self.events,
+            title=self._title,
+            configuration=self._configuration,
+            command=self.command,
+            is_timed=self._is_timed,
+        )
+
+
+_IN_HTML: Final = {"valid": "#2e7d32", "invalid": "#d32f2f", "inconclusive": "#b26a00"}

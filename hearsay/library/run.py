@@ -1,0 +1,232 @@
+"""``hearsay.run``: make a live run, judge it and store it."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
+from os import PathLike
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from msgspec import structs
+
+from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.driver.driver import Phase
+from hearsay.driver.planning import live_options, plan_faults
+from hearsay.exit_codes import ExitCode, worst
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.op import Nanos
+from hearsay.kernel_cache import use_kernel_cache
+from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.library.progress import CHECK_SECONDS, Progress, budget_of
+from hearsay.limits import check_number
+from hearsay.live.executor import Watcher
+from hearsay.live.run import run_live
+from hearsay.loading import name_of, naming
+from hearsay.mistakes import UserCodeFailed
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
+from hearsay.runs.provenance import record_of
+from hearsay.runs.resolve import read_options
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.systems.file import prepare, with_defaults
+from hearsay.systems.interface.system import System
+from hearsay.wall_clock import RunClock, fresh_seed
+from hearsay.workloads.base import Workload
+
+Answer = TypeVar("Answer")
+
+
+class RunWatcher:
+    """A listener that is told each stage of a run.  This one shows nothing."""
+
+    def running(
+        self, options: RunOptions, run: RunDirectory, now: Callable[[], Nanos]
+    ) -> AbstractContextManager[Watcher]:
+        """Return the context in which the nodes run; ``now`` returns the time of the run."""
+        del options, run, now
+        return nullcontext(_Nobody())
+
+    def checking(self) -> AbstractContextManager[Progress]:
+        """Return the context in which the run is judged."""
+        return nullcontext(Progress())
+
+    def unjudged(self, run: RunDirectory) -> None:
+        """Note that Ctrl-C came before the verdict was stored."""
+
+    def judged(self, run: JudgedRun) -> None:
+        """Show the run.  Since nobody is shown here why a run ended early, raise that instead."""
+        if run.incomplete is None:
+            return
+        if run.incomplete.code is ExitCode.BAD_INPUT:
+            raise UserCodeFailed(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
+        if run.incomplete.reason == "interrupted":
+            raise KeyboardInterrupt
+
+
+SILENT: Final = RunWatcher()
+
+
+@naming()
+def run(
+    system: System | type[System] | str | PathLike[str] | None = None,
+    *,
+    repeat: int = 1,
+    stop_on_violation: bool = False,
+    store: str | PathLike[str] = "runs",
+    watcher: RunWatcher = SILENT,
+    **options: Any,
+) -> JudgedRun:
+    """Start a system's nodes, let clients call them under faults, and judge what they saw.
+
+    ```python
+    run = hearsay.run(Store(), workload="register", faults="kill,pause", time=10)
+    assert run.verdict, run          # Shows the evidence, the report and the command to repeat it.
+    run.history.to_frame()
+    ```
+
+    It prints nothing, and blocks until the run is judged.  It works in a notebook, too, and
+    wherever else an event loop is running.
+
+    Args:
+        system: A `System` or its class; or a name as for `--system`: "etcd", "FILE.py" or
+            "FILE.py:NAME".  The default is the built-in cluster.
+        repeat: Make this many runs, with consecutive seeds, and return the first of the worst.
+        stop_on_violation: End a run at the first certain violation.
+        store: The directory in which runs are kept.
+        watcher: The command line passes its display here.
+        **options: The other options of `hearsay run`, with underscores for dashes and the same
+            defaults: `workload` (a name, or a `Workload`), `faults` ("kill,pause", or a list),
+            `time` (seconds), `nodes`, `concurrency`, `rate` (operations a second), `timeout`
+            (milliseconds), `seed`, `at_once`, `schedule`, `condition`, `consistency_model`;
+            `options` (a dict) for the workload, and `set` (a dict) for the system.
+
+    Returns:
+        The run, whatever its verdict.  It is true only if it is valid.
+
+    Raises:
+        BadInput: An option is unknown or has an impossible value; the message names it.
+        UserCodeFailed: Your code has a mistake; the message gives its line.  The operations that
+            were recorded stay in the store.
+        EnvironmentFailure: A process, a port or the disk was not available.
+    """
+    use_kernel_cache()
+    check_number("repeat", repeat)
+    options["system"] = name_of(system, System, "system")
+    options["workload"] = name_of(options.get("workload"), Workload, "workload")
+    if isinstance(options.get("schedule"), PathLike):
+        options["schedule"] = str(options["schedule"])
+    given = read_options(with_defaults(options))
+    first = live_options(given.pop("seed", fresh_seed()), given)
+    kept: JudgedRun | None = None
+    for seed in range(first.seed, first.seed + repeat):
+        made = make_run(
+            RunStore(Path(store)),
+            structs.replace(first, seed=seed),
+            watcher,
+            stop_on_violation=stop_on_violation,
+        )
+        if kept is None or worst((kept.exit_code, made.exit_code)) is not kept.exit_code:
+            kept = made
+        if made.incomplete is not None:
+            break
+    assert kept is not None
+    return kept
+
+
+def make_run(
+    store: RunStore,
+    options: RunOptions,
+    watcher: RunWatcher = SILENT,
+    *,
+    schedule: Schedule | None = None,
+    stop_on_violation: bool = False,
+    check_seconds: float = CHECK_SECONDS,
+    campaign: str = "",
+) -> JudgedRun:
+    """Make one live run, judge it, and keep it in ``store``.  Errors are those of ``run``.
+
+    Args:
+        schedule: The faults; by default they are planned from ``options``.
+        campaign: The campaign that the run belongs to.
+    """
+    schedule = plan_faults(options) if schedule is None else schedule
+    system, options = prepare(options, schedule)
+    clock, arguments = RunClock(), () if campaign else tuple(sys.argv[1:])
+    record = record_of(options, options.command(), arguments, clock.began_at, campaign=campaign)
+    run = store.create(record)
+    has_failed = False
+    try:
+        with watcher.running(options, run, clock.now) as watching:
+            incomplete = _complete(
+                run_live(
+                    options,
+                    run,
+                    schedule,
+                    clock,
+                    watching,
+                    system=system,
+                    stop_on_violation=stop_on_violation,
+                )
+            )
+        with watcher.checking() as progress:
+            judged = judge_run(store, run, budget_of(check_seconds, progress))
+        is_doubtful = isinstance(judged.overall, Inconclusive) and incomplete is None
+        has_failed = isinstance(judged.overall, Invalid) or is_doubtful
+    except KeyboardInterrupt:
+        if not run.verdict.exists():
+            watcher.unjudged(run)
+        raise
+    finally:
+        if system is not None and not has_failed:  # A database may write hundreds of megabytes.
+            run.drop_data()
+    judged = replace(judged, incomplete=incomplete)
+    watcher.judged(judged)
+    return judged
+
+
+def _complete(work: Coroutine[Any, Any, Answer]) -> Answer:
+    """Run ``work`` in a new event loop; in another thread if this one has a loop already."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        pass
+    else:
+        return _complete_in_thread(work)
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+    try:
+        return asyncio.run(work)
+    finally:
+        # The run handles these signals, and its loop leaves Python's defaults behind.
+        for number, handler in handlers.items():
+            if handler is not None and threading.current_thread() is threading.main_thread():
+                signal.signal(number, handler)
+
+
+def _complete_in_thread(work: Coroutine[Any, Any, Answer]) -> Answer:
+    started: Future[asyncio.Task[Answer]] = Future()
+
+    async def main() -> Answer:
+        started.set_result(asyncio.create_task(work))
+        return await started.result()
+
+    with ThreadPoolExecutor(1, "hearsay run") as pool:
+        done = pool.submit(asyncio.run, main())
+        try:
+            return done.result()
+        finally:
+            if not done.done():  # Ctrl-C: stop the nodes.  Leaving the pool waits for that.
+                task = started.result()
+                task.get_loop().call_soon_threadsafe(task.cancel)
+
+
+class _Nobody:
+    def saw(self, event: Event) -> None: ...
+
+    def enter_phase(self, phase: Phase, over: Nanos) -> None: ...

@@ -1,0 +1,220 @@
+"""Read a history that a Python program holds: ``Op`` objects, or dicts of one of two shapes.
+
+The dicts are Jepsen's entries, two for an operation, or there is one for each operation::
+
+    {"process": 0, "type": "invoke", "f": "write", "value": 1}
+    {"process": 0, "f": "write", "key": "x", "value": 1, "start": 0.1, "end": 0.2}
+
+The second kind is turned into the first, and both are then read as a file is.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from numbers import Real
+from typing import Any, Final, Self
+
+from msgspec.structs import replace
+
+from hearsay.histories.call import Call, Ok, Txn, answers_with, function_of
+from hearsay.histories.errors import MalformedHistory, NotAValue
+from hearsay.histories.formats.codec import Codec, Exchange, Unreadable, Vocabulary
+from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
+from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
+from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
+from hearsay.histories.formats.operations import Assembled, assemble
+from hearsay.histories.formats.read import Reading
+from hearsay.histories.history import History
+from hearsay.histories.op import Op
+from hearsay.histories.time_units import guess_unit
+from hearsay.histories.values import freeze, freeze_call
+
+_TYPES: Final = {
+    "ok": "ok",
+    **dict.fromkeys(("fail", "failed"), "fail"),
+    **dict.fromkeys(("unknown", "info", "indeterminate", "timeout"), "info"),
+}
+"""Jepsen's type of completion for each word that an ``outcome`` may be."""
+
+_OUTCOME: Final = ("outcome", "type", "status")
+_RESULT: Final = ("result", "output", "answer")
+_OF_THE_OPERATION: Final = frozenset({"start", "end", "error", "call", *_OUTCOME, *_RESULT})
+
+
+def read_items(
+    items: History | Sequence[object],
+    codec: Codec,
+    *,
+    rename: Mapping[str, str],
+    time_unit: str | None = None,
+) -> Reading:
+    """Read the items, which are all of the same shape; the arguments are as for ``read_history``.
+
+    Raises:
+        MalformedHistory: The message names the item, by its index, and the field.
+    """
+    if isinstance(items, History):
+        return Reading(items, "History")
+    ops = [item for item in items if isinstance(item, Op)]
+    if len(ops) == len(items):
+        return Reading(History.of(ops), "Op objects")
+    try:
+        if are_entries(items):
+            made = _assemble_entries(items, codec, Jepsen(rename), time_unit)
+        else:
+            made = _assemble_operations(items, codec, Jepsen(rename), time_unit)
+    except Strange as error:
+        raise _in_item(error.number, error.field, error.problem) from error
+    except Unreadable as error:
+        field = error.field
+        if field == "time" and not are_entries(items):
+            field = "start" if error.entry.type == "invoke" else "end"
+        raise _in_item(error.entry.number, field, error.problem) from error
+    return Reading(format="dicts", **made._asdict())
+
+
+def are_entries(items: History | Sequence[object]) -> bool:
+    """Return whether the items are Jepsen's entries, which have a type and no start."""
+    if isinstance(items, History) or not items or not isinstance(items[0], Mapping):
+        return False
+    return "type" in items[0] and not any(isinstance(i, Mapping) and "start" in i for i in items)
+
+
+def _in_item(number: int, field: str, problem: str) -> MalformedHistory:
+    return MalformedHistory(problem, file=f"item {number}", field=field or None)
+
+
+def _assemble_entries(
+    items: Sequence[object], codec: Codec, jepsen: Jepsen, unit: str | None
+) -> Assembled:
+    maps = ((number, _fields(item, number)) for number, item in enumerate(items))
+    entries = number_clients(list(jepsen.entries(maps)))
+    made = assemble(entries, codec, nemesis=jepsen.nemesis, time_unit=unit)
+    return made._replace(notes=(*sorted(jepsen.notes), *made.notes))
+
+
+def _assemble_operations(
+    items: Sequence[object], codec: Codec, jepsen: Jepsen, unit: str | None
+) -> Assembled:
+    operations = [_fields(item, number) for number, item in enumerate(items)]
+    pairs = [_entries(fields, number, jepsen) for number, fields in enumerate(operations)]
+    pairs.sort(key=lambda pair: (pair[0].time, pair[1].time))
+    entries = number_clients([entry for pair in pairs for entry in pair])
+    times: list[Any] = [entry.time for entry in entries]
+    unit = unit or guess_unit(times) or ("s" if float in map(type, times) else None)
+    if any("call" in fields for fields in operations):
+        codec = _GivenCalls(operations)
+    return assemble(entries, codec, nil_is_absent=True, in_order=False, time_unit=unit)
+
+
+def _fields(item: object, number: int) -> dict[Any, Any]:
+    """Return a dict with values such as a file's parser gives."""
+    if not isinstance(item, Mapping):
+        raise Strange(f"{item!r:.60} is not a dict; give only dicts, or only Op objects", number)
+    fields: dict[Any, Any] = {}
+    for name, value in item.items():
+        try:
+            if name == "call":
+                fields[name] = freeze_call(value)
+            elif name == "error" and isinstance(value, BaseException):
+                fields[name] = repr(value)
+            elif name in {"start", "end", "time"} and isinstance(value, datetime):
+                fields[name] = value.timestamp()
+            elif name == "end" and isinstance(value, Real) and not math.isfinite(value):
+                fields[name] = None  # A data frame has NaN in an empty cell.
+            else:
+                fields[name] = _data(freeze(value))
+        except NotAValue as error:
+            raise Strange(str(error), number, str(name)) from error
+    return fields
+
+
+def _data(value: Any) -> Any:
+    match value:
+        case tuple():
+            return list(map(_data, value))
+        case frozenset():
+            return Members(map(_data, sorted(value, key=repr)))
+        case dict():
+            return {key: _data(part) for key, part in value.items()}
+        case _:
+            return value
+
+
+def _entries(
+    fields: Mapping[Any, Any], number: int, jepsen: Jepsen
+) -> tuple[HistoryEntry, HistoryEntry]:
+    """Return the invocation and the completion of an operation."""
+    start, end = fields.get("start"), fields.get("end")
+    if start is None:
+        raise Strange("is missing: each operation needs the time when it began", number, "start")
+    for name, time in (("start", start), ("end", start if end is None else end)):
+        if type(time) not in {int, float} or abs(time) == math.inf:
+            raise Strange(f"{time!r:.60} is not a time in seconds or nanoseconds", number, name)
+    if end is not None and end < start:
+        raise Strange(f"{end} is before the start, {start}", number, "end")
+    invocation = {name: value for name, value in fields.items() if name not in _OF_THE_OPERATION}
+    invocation |= {"type": "invoke", "time": start}
+    if "call" in fields:
+        invocation["f"] = function_of(fields["call"])
+    if not invocation.get("f"):
+        raise Strange("is missing: it names the call, such as read", number, "f")
+    if fields.get("process", fields.get("client")) is None:
+        invocation["process"] = f"\0{number}"
+    asked = next(jepsen.entries([(number, invocation)]), None)
+    if asked is None:
+        raise Strange("the nemesis makes no operations; leave it out", number, "process")
+    kind = _type_of(fields, number)
+    # A client that gave up may call again at any time; its operation stays open anyway.
+    ended = start if kind == "info" or end is None else end
+    error = str(fields.get("error") or "")
+    answered = replace(asked, type=kind, time=ended, error=error, unused=(), record=None)
+    if (said := next((name for name in _RESULT if name in fields), None)) is None:
+        return replace(asked, value=None) if asked.f in READS else asked, answered
+    result = fields[said]
+    return asked, replace(answered, value=result, returned=True, record={"result": result})
+
+
+def _type_of(fields: Mapping[Any, Any], number: int) -> str:
+    """Return Jepsen's type for the completion of an operation."""
+    name = next((name for name in _OUTCOME if fields.get(name) is not None), None)
+    has_end = fields.get("end") is not None
+    if name is None:
+        return "ok" if has_end and not fields.get("error") else "info"
+    kind = _TYPES.get(str(fields[name]).lower())
+    if kind is None:
+        raise Strange(f"{fields[name]!r:.60} is not one of ok, fail, unknown", number, name)
+    if kind == "ok" and not has_end:
+        raise Strange("is missing, although the outcome is ok", number, "end")
+    return kind
+
+
+@dataclass(frozen=True, slots=True)
+class _GivenCalls:
+    """The codec for dicts that hold their ``call`` as an object."""
+
+    operations: Sequence[Mapping[Any, Any]]
+    vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
+
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        del entries, nil_is_absent
+        return self
+
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Exchange]:
+        fields = self.operations[asked.number]
+        call: Call | None = fields.get("call")
+        if call is None:
+            raise Unreadable("is missing, although other operations have one", asked, "call")
+        if answered is None or answered.type != "ok":
+            return (Exchange(call, outcome_without_answer(answered)),)
+        answers = (freeze_data(answered.value),) if answered.returned or "value" in fields else ()
+        if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
+            answers = answers[0]
+        elif answers == (None,) and not answers_with(call, 1):
+            answers = ()
+        if not answers_with(call, len(answers)):
+            raise Unreadable(f"does not fit {call!r:.60}", asked, "result")
+        return (Exchange(call, Ok(answers)),)
