@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Generic, Protocol, TypeGuard, TypeVar, runtime_checkable
+from typing import Any, Final, Generic, Protocol, TypeGuard, TypeVar, cast, runtime_checkable
 
 from hearsay.checker.verdict import Observations, Verdict
-from hearsay.histories.call import Call, GenerateId, Ok
+from hearsay.histories.call import Call, GenerateId, Ok, Txn, Value
+from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History
+from hearsay.histories.notation import describe_value
+from hearsay.histories.values import FrozenDict, freeze, identity
+from hearsay.mistakes import UserCodeFailed
 
 State = TypeVar("State")
+
+_CONVERSIONS: Final = ((dict, FrozenDict), (frozenset, tuple), (set, tuple), (list, tuple))
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,8 +29,59 @@ class Inconsistent:
     reason: str
 
 
+@dataclass(frozen=True, slots=True)
+class Choice(Generic[State]):
+    """What ``Model.step`` returns if a call may lead to any of several ``states``.
+
+    ``Choice([before, after])`` is a write that may be forgotten. Hearsay follows all the states
+    until later answers rule them out.
+    """
+
+    states: Collection[State]
+
+
 class Model(Generic[State]):
-    """A sequential specification: how an object behaves if it gets one call at a time."""
+    """A sequential specification: how an object behaves if it gets one call at a time.
+
+    Give your subclass its first state, and a reference implementation::
+
+        class Tickets(Model):
+            initial = 0
+
+            def apply(self, sold, call):
+                match call:
+                    case Buy() if sold < 100:
+                        return sold + 1, sold  # The next state, and the answer.
+                    case Buy():
+                        return sold, "sold out"
+
+    A history is valid if some order of its calls, in which each takes effect between its start and
+    its end, gets all the answers that the clients got.  Calls that failed are left out. A call of
+    unknown outcome may take effect at any time after its start, or never: Hearsay tries all that,
+    and your model need not know.  If a call has several right answers or next states, write
+    ``step`` instead of ``apply``.
+
+    Use it as ``hearsay.check(history, model=Tickets())``, as the ``model`` of a ``Workload``, or as
+    ``hearsay check FILE --model tickets.py:Tickets``.
+
+    A state is built of numbers, texts, tuples, lists, sets, dicts and dataclasses. Your methods get
+    a copy, so they may change it and return it; immutable states are faster. Keep nothing that
+    changes in ``self``. A model that raises, hangs, returns something else, or gives two results
+    for one call in one state is an error that names your line (exit code 2), never a verdict.
+
+    Every model can be checked for the condition "sequential". For "regular", "safe",
+    "monotonic-reads" and "bounded-staleness" it must be a register, and say so with two methods:
+    ``installs(call, outcome)`` returns the state that the call writes, whatever was there, and
+    ``needs(call, outcome)`` the only state in which it has this outcome. Either returns ``None``
+    if there is no such state, so a state itself must not be ``None``.
+
+    Attributes:
+        initial: The state before the first call.
+        name: What messages call the model; by default the name of its class.
+        independent_keys: If true, every call has a field ``key``, and each key is an object of its
+            own that begins in ``initial``. Keys are then checked one by one, which is much faster.
+            If false, all calls go to one object, whatever their keys.
+    """
 
     initial: State
     name: str
@@ -35,24 +92,74 @@ class Model(Generic[State]):
         if "name" not in vars(cls):
             cls.name = cls.__name__
 
-    def apply(self, state: State, call: Any) -> tuple[State, object]:
-        """Return the state after ``call``, and the answer that the call gets."""
+    def apply(self, state: State, call: Any) -> tuple[State, object] | Inconsistent:
+        """Return the state after ``call``, and the answer that the call gets.
+
+        The answer fits the outcome ``Ok((answer,))``, and ``None`` fits ``Ok()``, too. Lists equal
+        tuples, a set fits a list of its elements in any order, but 1, 1.0 and ``True`` differ. A
+        ``Txn`` answers a list, with a value for each read.
+
+        Return ``Inconsistent(reason)`` if the call cannot take effect in this state at all, as one
+        that waits for a lock.
+        """
         raise NotImplementedError
 
-    def step(self, state: State, call: Call, outcome: Ok | None) -> State | Inconsistent:
-        """Return the state after ``call``, or why it cannot have had this outcome."""
-        after, answer = self.apply(state, call)
-        if outcome is None or outcome.values == (answer,) or (answer, outcome) == (None, Ok()):
-            return after
-        return Inconsistent(f"the model answers {answer!r}")
+    def step(self, state: State, call: Any, outcome: Ok | None) -> Any:
+        """Return the state after ``call``, a ``Choice`` of states, or an ``Inconsistent``.
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:  # noqa: ARG002
-        """Return whether ``call`` never changes the state when it has this ``outcome``."""
+        Write this instead of ``apply`` to judge the answer, ``outcome.values[0]``, yourself.
+        ``outcome`` is ``None`` if nobody saw the answer: then return every state to which the call
+        may lead, with any answer. That it may have had no effect at all, Hearsay knows.
+        """
+        result = self.apply(state, call)
+        if isinstance(result, Inconsistent):
+            return result
+        return compare_answer(result[1], call, outcome) or result[0]
+
+    def observes_only(self, call: Any, outcome: Ok | None) -> bool:  # noqa: ARG002
+        """Return whether ``call`` changes no state when it has this outcome, as a read.
+
+        This is optional, and makes the search faster. It is not used for a subclass that changes
+        the behaviour without repeating it. A model that returns a ``Choice`` must not say so of
+        answered calls, because an answer may rule out some of the states.
+        """
         return False
 
     def describe(self, state: State) -> str:
-        """Return ``state`` in a few words, for the evidence of a violation."""
-        return repr(state)
+        """Return ``state`` in a few words, for the evidence of a violation.  Optional."""
+        try:
+            return describe_value(freeze(state))
+        except NotAValue:
+            return repr(state)
+
+    def state_from(self, value: Any) -> State:
+        """Return the state that ``--initial`` means by ``value``, which was read from JSON.
+
+        By default a list becomes a set, list or tuple, and a map a dict, if ``initial`` is one.
+        With ``independent_keys``, and unless ``initial`` is a dict, a map gives a value by key.
+        """
+        kind: Any = type(self.initial)
+        if self.initial is None or kind is type(value) or {kind, type(value)} == {int, float}:
+            return cast("State", value)
+        if (kind, type(value)) in _CONVERSIONS:
+            return cast("State", kind(value))
+        raise UserCodeFailed(
+            f"--initial: {describe_value(value)} is no {kind.__name__}, as the states of"
+            f" {self.name} are; give one, or let a method state_from(value) convert it"
+        )
+
+
+def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsistent | None:
+    """Return why a model's ``answer`` does not fit ``outcome`` (see ``Model.apply``), or None."""
+    if outcome is None or (answer is None and not outcome.values):
+        return None
+    right, seen = freeze(answer), outcome.values
+    got: Any = seen[0] if len(seen) == 1 and not isinstance(call, Txn) else seen
+    if isinstance(right, frozenset) and isinstance(got, tuple) and len(got) == len(right):
+        got = frozenset(got)
+    if identity(got) == identity(right):
+        return None
+    return Inconsistent(f"the model answers {describe_value(right)}")
 
 
 class ValueModel(Protocol):
@@ -66,6 +173,8 @@ class ValueModel(Protocol):
        that is still seen keeps all the operations that may have written it.
     2. An indeterminate call can be left out if nobody saw the value that it writes.
     """
+
+    independent_keys: bool
 
     @property
     def initial(self) -> Hashable: ...
@@ -92,6 +201,19 @@ class SumModel(Protocol):
         Return ``None`` for an answer that no sum can explain, such as a string.
         """
         ...
+
+
+def object_of(call: Call, model: Model[Any] | ValueModel) -> str:
+    """Return the name of the object that ``call`` goes to; "" if the model knows only one."""
+    key = call.key if model.independent_keys else ""
+    return key if isinstance(key, str) else f"{key!r} ({type(key).__name__})"
+
+
+def by_object(history: History, model: Model[Any] | ValueModel) -> Mapping[str, History]:
+    """Split ``history`` into the objects that ``model`` judges one by one."""
+    if model.independent_keys:
+        return history.by_key()
+    return {"": history} if len(history.ops) else {}
 
 
 def has_values(model: object) -> TypeGuard[ValueModel]:

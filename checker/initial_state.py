@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from hearsay.checker.base import Budget, Checker, Inconsistent, Model, State
+from hearsay.checker.base import Budget, Checker, Inconsistent, Model, State, object_of
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, replace_fields
@@ -28,9 +28,10 @@ def first_states(history: History, model: Model[State]) -> Mapping[str, State]:
     """Return the state of ``model`` in which each key begins; every key has an entry."""
     states = defaultdict[str, State](lambda: model.initial)
     for call, outcome in history.initial.calls:
-        after = model.step(states[call.key], call, outcome)
+        key = object_of(call, model)
+        after = model.step(states[key], call, outcome)
         assert not isinstance(after, Inconsistent), f"no {model.name} begins like this: {after}"
-        states[call.key] = after
+        states[key] = after
     return states
 
 

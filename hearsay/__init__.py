@@ -19,7 +19,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from hearsay.checker.base import Inconsistent, Model
+    from hearsay.checker.base import Choice, Inconsistent, Model
     from hearsay.checker.verdict import Anomaly
     from hearsay.errors import BadInput, EnvironmentFailure, HarnessError, ReportError
     from hearsay.histories.call import (
@@ -75,6 +75,7 @@ __all__ = [
     "Append",
     "BadInput",
     "Call",
+    "Choice",
     "Client",
     "CompareAndSet",
     "Contains",
@@ -149,6 +150,7 @@ _ELSEWHERE: Final = {
     **dict.fromkeys(("BadInput", "EnvironmentFailure", "HarnessError", "ReportError"), "errors"),
     **dict.fromkeys(("HistoryError", "MalformedHistory", "UnreadableHistory"), "histories.errors"),
     "UserCodeFailed": "mistakes",
+    "Choice": "checker.base",
     "Inconsistent": "checker.base",
     "Model": "checker.base",
     "History": "histories.history",

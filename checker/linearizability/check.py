@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Generic, TypeAlias, assert_never
 
-from hearsay.checker.base import Budget, Model, State, answers_in
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.base import Budget, Model, State, answers_in, by_object
+from hearsay.checker.errors import CheckerError
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import (
@@ -25,15 +25,17 @@ from hearsay.checker.linearizability.engines import (
     find,
 )
 from hearsay.checker.linearizability.explanation.explain import explain
+from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
-from hearsay.checker.models.nondeterministic import Specification, as_model
-from hearsay.checker.models.opaque import model_for
+from hearsay.checker.models.guarded import Guarded
+from hearsay.checker.models.shortcuts import as_model, judge_by, model_for
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Cause, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.quantities import format_count
+from hearsay.mistakes import UserCodeFailed
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns
@@ -72,7 +74,7 @@ Each: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterabl
 class LinearizabilityChecker(Generic[State]):
     """The function ``check`` in the form of a ``Checker``."""
 
-    model: Model[State] | Specification[State]
+    model: Model[State]
     name: str = "linearizable"
     each: Each = map
     knows_initial_state: ClassVar = True
@@ -83,19 +85,19 @@ class LinearizabilityChecker(Generic[State]):
 
 def check(
     history: History,
-    model: Model[State] | Specification[State],
+    model: Model[State],
     *,
     budget: Budget | None = None,
     each: Each = map,
 ) -> Verdict:
-    """Check that every key of a history behaves as the sequential specification ``model``.
+    """Check that a history, or each of its keys, behaves as the specification ``model``.
 
     All keys get a small budget first, so that one hard key does not starve the others. The search
     for small evidence begins only after that (see ``Budget.explaining``).
 
     Args:
         history: Operations on any number of keys.
-        model: The specification that each key must meet.
+        model: The specification that each key must meet, if its keys are independent.
         budget: ``states_max`` and ``bytes_max`` apply to each key, the deadline to all together.
         each: The ``map`` function to use for the keys that need a long search.  Threads help, as
             the compiled search releases the GIL.
@@ -108,15 +110,20 @@ def check(
 
     Raises:
         ForeignCall: The model does not know some call.
+        UserCodeFailed: The model is a user's, and has a mistake.
     """
-    judge = partial(
-        _check, known=model_for(history, as_model(model)), budget=budget or Budget(), each=each
-    )
-    return after_initial_calls(history, judge)
+
+    def judge(history: History, model: Model[State]) -> Verdict:
+        # Threads would not help a model in Python, and would hide from us where it hangs.
+        pool = map if isinstance(model, Guarded) else each
+        known, limits = model_for(history, model), budget or Budget()
+        return after_initial_calls(history, partial(_check, known=known, budget=limits, each=pool))
+
+    return judge_by(model, history, judge)
 
 
 def _check(history: History, known: Model[State], budget: Budget, each: Each) -> Verdict:
-    parts = {key: _Part(part) for key, part in history.by_key().items()}
+    parts = {key: _Part(part) for key, part in by_object(history, known).items()}
     _require_known(history, known)
     judged: dict[str, KeyVerdict] = {}
     # Importing numba takes longer than searching a small, easy history.
@@ -141,7 +148,7 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
 
 
 def witness(
-    history: History, model: Model[State] | Specification[State], *, budget: Budget | None = None
+    history: History, model: Model[State], *, budget: Budget | None = None
 ) -> Mapping[str, tuple[int, ...]] | None:
     """Return one linearization for each key, as op indices, or None if some key has none.
 
@@ -150,7 +157,7 @@ def witness(
     """
     orders: dict[str, tuple[int, ...]] = {}
     made_up = len(history.initial.calls)
-    for key, part in with_initial_calls(history).by_key().items():
+    for key, part in by_object(with_initial_calls(history), model).items():
         order = _order(part, model_for(part, as_model(model)), budget or Budget())
         if order is None:
             return None
@@ -234,13 +241,13 @@ def _judge_near_linear(
 def _judge_guarded(
     parts: Mapping[str, _Part], model: Model[State], budget: Budget, small_ops_max: int, key: str
 ) -> KeyVerdict:
-    """Judge one key; if the model or the search crashes, the key is inconclusive."""
+    """Judge one key; if the search crashes, the key is inconclusive."""
     try:
         return _judge(key, parts[key], model, budget, small_ops_max)
-    except ForeignCall:
+    except (CheckerError, UserCodeFailed):
         raise
-    except Exception as error:  # noqa: BLE001  a model or search that breaks proves nothing
-        what = f"key {describe_key(key)}: {type(error).__name__}: {error}"
+    except Exception as error:  # noqa: BLE001  a search that breaks proves nothing
+        what = f"{_name(key)}: {type(error).__name__}: {error}"
         return KeyVerdict(Inconclusive(Cause.CHECKER_CRASHED, what), "nothing")
 
 
@@ -255,16 +262,21 @@ def _judge(
         case Linearizable():
             return KeyVerdict(None, engine)
         case SearchCounterexample():
-            return KeyVerdict(partial(explain, key, part.history, found, model), engine)
+            tell = explain_by_states if isinstance(model, Guarded) else explain
+            return KeyVerdict(partial(tell, key, part.history, found, model), engine)
         case Undecided(cause=cause, at=at, configurations=configurations):
             op = next(op for op in ops if op.index == at)
             what = (
-                f"key {describe_key(key)} is undecided: gave up at op {at} ({describe_op(op)}) "
+                f"{_name(key)} is undecided: gave up at op {at} ({describe_op(op)}) "
                 f"after {configurations:,} configurations"
             )
             return KeyVerdict(Inconclusive(cause, what), engine)
         case _:
             assert_never(found)
+
+
+def _name(key: str) -> str:
+    return f"key {describe_key(key)}" if key else "the history"
 
 
 def _summary(history: History, judged: Sequence[KeyVerdict], budget: Budget) -> Verdict:

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
-from hearsay.checker.base import Budget, Model, State
+from hearsay.checker.base import Budget, Model, State, object_of
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
-from hearsay.checker.models.nondeterministic import Specification, as_model
+from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
 from hearsay.histories.notation import clock_for, describe_key, describe_op
@@ -39,7 +39,7 @@ class LinearizabilityMonitor(Generic[State]):
     that are not judged yet, and the indeterminate ones that may change the state.
     """
 
-    def __init__(self, model: Model[State] | Specification[State], budget: Budget) -> None:
+    def __init__(self, model: Model[State], budget: Budget) -> None:
         """Create a monitor for objects that behave as ``model``.
 
         If judging a single answer takes more than ``budget.states_max`` configurations, the monitor
@@ -88,9 +88,10 @@ class LinearizabilityMonitor(Generic[State]):
     def _keep(self, op: Op) -> None:
         if isinstance(op.outcome, Failed):
             return
-        key = self._keys.get(op.call.key)
+        name = object_of(op.call, self._model)
+        key = self._keys.get(name)
         if key is None:
-            key = self._keys[op.call.key] = _Key(OpenSearch(self._model, self._budget))
+            key = self._keys[name] = _Key(OpenSearch(self._model, self._budget))
         key.ops[op.index] = op
         heapq.heappush(key.events, (op.invoked, False, op.index))
         if op.completed != FOREVER:
@@ -148,6 +149,7 @@ class LinearizabilityMonitor(Generic[State]):
 
 def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     clock = clock_for([counterexample.op])
+    where = f"key {describe_key(key)}: " if key else ""
     states = ", or ".join(end.state for end in counterexample.dead_ends)
     reasons = tuple(
         f"possible state {end.state} does not fit the answer: {end.reason}"
@@ -158,7 +160,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
         source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(
-            f"key {describe_key(key)}: {describe_op(counterexample.op, clock)} is impossible:"
+            f"{where}{describe_op(counterexample.op, clock)} is impossible:"
             " after the "
             f"{counterexample.explained:,} earlier answers, the state can only be {states}"
         ),

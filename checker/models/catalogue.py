@@ -10,10 +10,11 @@ from hearsay.checker.base import Model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
-from hearsay.checker.models.nondeterministic import Possibilities
 from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel, UniqueIds
+from hearsay.checker.models.shortcuts import as_model
+from hearsay.checker.models.stand_in import StandIn
 from hearsay.checker.models.store import KeyValueStore, MultiRegister
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned import VersionedRegister
@@ -61,7 +62,7 @@ MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(
         "queue": _fixed(Queue),
         "stack": _fixed(Stack),
         "priority-queue": _fixed(PriorityQueue),
-        "unordered-queue": _fixed(lambda: Possibilities(UnorderedQueue())),
+        "unordered-queue": _fixed(lambda: as_model(UnorderedQueue())),
         "list-append": _fixed(AppendList),
         "key-value-store": _fixed(KeyValueStore),
         "kv": Text,
@@ -95,6 +96,13 @@ CODECS: Final[Mapping[str, Codec]] = MappingProxyType(
 """The codec in which other tools write the histories of each model."""
 
 
+def stock_base(model: Model[Any]) -> str | None:
+    """Return the name of the stock model that ``model`` is or inherits from, if there is one."""
+    kinds = type(model.model if isinstance(model, StandIn) else model).__mro__
+    ours = (kind for kind in kinds if kind.__module__.startswith(f"{__package__}."))
+    return next((name for kind in ours if (name := vars(kind)["name"]) in MODELS), None)
+
+
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
     """Return (name, parameter) of a built-in model, or ``None`` for any other model.
 
@@ -107,7 +115,7 @@ def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
         return type(model).name, model.initial
     if type(model) is Semaphore:
         return Semaphore.name, model.permits
-    if type(model) is Possibilities:
-        return (UnorderedQueue.name, None) if model.is_of(UnorderedQueue) else None
+    if type(model) is StandIn:
+        return (UnorderedQueue.name, None) if type(model.model) is UnorderedQueue else None
     kind: Any = type(model)
     return (kind.name, None) if kind in _WITHOUT_BEGINNING else None

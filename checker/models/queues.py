@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any, Final, TypeAlias
 
-from hearsay.checker.base import Inconsistent, Model
+from hearsay.checker.base import Choice, Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
-from hearsay.checker.models.nondeterministic import Choice
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value
@@ -133,6 +132,10 @@ class UnorderedQueue(_Container):
                 return Inconsistent(f"{describe_value(outcome.values[0])} was not in the queue")
             case _:
                 raise ForeignCall(self.name, call)
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        # Even a dequeue that found nothing rules out some of the states of a ``Choice``.
+        return super().observes_only(call, None)
 
     def describe(self, state: QueueState) -> str:
         return "{" + ", ".join(describe_identity(element) for element in state) + "}"

@@ -84,7 +84,7 @@ class CasRegister(Model[RegisterState]):
 
         An answered call needs the value that its client got back. An indeterminate compare-and-set
         needs its expected value, since it has no effect otherwise. An ``UNTOLD`` one needs any
-        other value, which this method cannot say: see ``opaque.model_for``.
+        other value, which this method cannot say: see ``shortcuts.model_for``.
         """
         match call:
             case Read():

@@ -1,51 +1,110 @@
-"""Decide which of a model's claims the checkers may rely on.
+"""Prepare a model for the checkers, which rely only on those of its claims that hold.
 
-``step`` alone defines a model. Its other methods, such as ``observes_only``, ``installs`` or
-``adds``, are claims about ``step`` that allow shortcuts, and so is the class of a built-in model. A
-subclass that changes the behaviour inherits claims that were never proved for it.
+``step`` alone defines a model. Its other methods, such as ``observes_only`` or ``installs``, are
+claims about ``step`` that allow shortcuts, and so is the class of a stock model. A subclass that
+changes the behaviour inherits claims that were never proved for it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from itertools import takewhile
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-_CLAIMS: Final = frozenset(
-    {"observes_only", "installs", "needs", "first_sum", "adds", "offers", "relies_on"}
-)
+from hearsay.checker.base import Model
+from hearsay.checker.models.guarded import Guarded, OrderMatters
+from hearsay.checker.models.queues import UnorderedQueue
+from hearsay.checker.models.stand_in import StandIn
+from hearsay.checker.models.text import Text
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.call import UNTOLD, CompareAndSet, Ok, fields_of, function_of
+from hearsay.histories.history import History
+from hearsay.histories.user_calls import restore_calls
+from hearsay.mistakes import UserCodeFailed, watched
+
+STEP_MAX_S: Final = 10.0
+"""A user's model hangs if one call of it takes this many seconds."""
+
+_CLAIMS: Final = frozenset({"observes_only", "installs", "needs"})
 _WORDING: Final = frozenset({"name", "describe"})
 
 
-def without_unproved_claims(model: Any) -> Any:
-    """Return ``model``, or a stand-in for it that makes only the claims that hold.
+def judge_by(
+    model: Model[Any], history: History, judge: Callable[[History, Model[Any]], Verdict]
+) -> Verdict:
+    """Return the verdict of ``judge``, which gets the history and the prepared model.
+
+    Raises:
+        UserCodeFailed: The model is a user's, and has a mistake.
+    """
+    if is_stock(model):
+        return judge(history, as_model(model))
+    history = restore_calls(history, model)
+    for op in history.first_of_each_function() if model.independent_keys else ():
+        if "key" not in fields_of(op.call):
+            raise UserCodeFailed(
+                f"the model {model.name} has independent_keys, so every call needs a field key;"
+                f" {function_of(op.call)} has none"
+            )
+
+    def attempt(*, ordered: bool) -> Verdict:
+        guarded = Guarded(model, _proved_claims(model), ordered=ordered)
+        verdict = judge(history, guarded)
+        guarded.require_purity()
+        return verdict
+
+    def work() -> Verdict:
+        try:
+            return attempt(ordered=False)
+        except OrderMatters:
+            return attempt(ordered=True)
+
+    return watched(work, f"the model {model.name}", STEP_MAX_S)
+
+
+def as_model(model: Model[Any]) -> Model[Any]:
+    """Return a deterministic form of ``model`` with hashable states, and only claims that hold."""
+    if not is_stock(model):
+        return Guarded(model, _proved_claims(model), ordered=True)
+    if type(model) is UnorderedQueue:  # The only one that makes choices.
+        return StandIn(model, frozenset({"observes_only", "offers", "relies_on"}))
+    return model
+
+
+def model_for(history: History, model: Model[Any]) -> Model[Any]:
+    """Return ``model``, or a stand-in if the history has an operation that only ``step`` knows.
+
+    The algorithms for registers assume that each answer names the value held, which an ``UNTOLD``
+    compare-and-set does not. Those for texts know no compare-and-set at all.  Cost: O(n).
+    """
+    if not isinstance(history.ops, tuple):
+        return model  # Only the files of other tools have such operations.
+    swaps = [op.outcome for op in history.ops if isinstance(op.call, CompareAndSet)]
+    is_unusual = bool(swaps) if type(model) is Text else Ok((UNTOLD,)) in swaps
+    return StandIn(model, frozenset({"observes_only"})) if is_unusual else model
+
+
+def is_stock(model: Model[Any]) -> bool:
+    """Return whether ``model`` is of one of Hearsay's own classes, and was not changed."""
+    kind = type(model)
+    if not kind.__module__.startswith(f"{__package__}."):
+        return False
+    return isinstance(model, StandIn) or not any(
+        hasattr(kind, name) for name in vars(model).keys() - _WORDING
+    )
+
+
+def _proved_claims(model: Model[Any]) -> frozenset[str]:
+    """Return the claims of ``model`` that were made for its present behaviour.
 
     A claim holds if no subclass of the class that makes it, and not the object itself, overrides
-    anything but names and descriptions. Only a built-in model counts as an object of its class.
+    anything but names and descriptions.
     """
-    kinds = type(model).__mro__
-    layers: list[Mapping[str, object]] = [getattr(model, "__dict__", {}), *map(vars, kinds)]
-    claims = {name for name in _CLAIMS if hasattr(model, name)}
-    # The first ``own`` layers are the user's: the object, and its classes up to a built-in one.
-    own = 1 + len(list(takewhile(lambda kind: not _is_built_in(kind), kinds)))
-    for count, layer in enumerate(layers[:own], start=1):
-        behaviour = {"step"}.union(*layers[count:]) - _WORDING
+    kinds = [kind for kind in type(model).__mro__ if kind not in Model.__mro__]
+    layers: list[Mapping[str, object]] = [vars(model), *map(vars, kinds)]
+    proved: set[str] = set()
+    for count, layer in enumerate(layers, start=1):
+        proved |= _CLAIMS & layer.keys()
+        behaviour = {"step", "apply", "independent_keys"}.union(*layers[count:]) - _WORDING
         if any(name in behaviour and not name.startswith("__") for name in layer):
-            proved = claims & set[str]().union(*layers[:count])
-            return model if proved == claims and own == len(layers) else StandIn(model, proved)
-    return model if own in (1, len(layers)) else StandIn(model, claims)
-
-
-def _is_built_in(kind: type) -> bool:
-    return kind.__module__.startswith(f"{__package__}.")
-
-
-class StandIn:
-    """A model that behaves like another, but hides its class and all claims except ``claims``."""
-
-    def __init__(self, model: Any, claims: set[str]) -> None:
-        for name in ("initial", "step", *_WORDING, *claims):
-            if hasattr(model, name):
-                setattr(self, name, getattr(model, name))
-        if "observes_only" not in claims:
-            self.observes_only = lambda _call, _outcome: False
+            break
+    return frozenset(proved)

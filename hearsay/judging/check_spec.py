@@ -17,11 +17,11 @@ from hearsay.checker.linearizability.weaker.conditions import (
     NoSuchCondition,
     WeakerChecker,
 )
-from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.models.nondeterministic import as_model
+from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
+from hearsay.checker.models.guarded import with_first_states
+from hearsay.checker.models.shortcuts import as_model
+from hearsay.checker.transactions.options import WORKLOADS as KINDS, KeyAssumptions
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.transactions.options import WORKLOADS as KINDS
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.errors import BadInput
 from hearsay.histories.beginning import first_seen, with_beginning
@@ -29,9 +29,11 @@ from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.absent import NilIsAbsent
+from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
+from hearsay.histories.values import freeze
 from hearsay.limits import not_one_of
-from hearsay.loading import names_code
+from hearsay.loading import load, names_code
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PEERS, PeerTest, meant_by
 
@@ -55,7 +57,7 @@ class CheckOptions:
     """The options for judging a history, as the user typed them.
 
     Attributes:
-        model: A sequential model; never together with ``workload``.
+        model: A stock model, or "FILE.py:NAME"; never together with ``workload``.
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
             another tool such as Maelstrom.  A user's is FILE.py:NAME, or the workload itself.
         options: Options of the workload, each "NAME=VALUE".
@@ -116,6 +118,12 @@ class CheckSpec:
     initial: Contents = None
     is_initial_unknown: bool = False
 
+    @property
+    def own_model(self) -> Model[Any] | None:
+        """Return the model that judges, if a user designed its states."""
+        models = (getattr(checker, "model", None) for checker in self.checkers)
+        return next((m for m in models if isinstance(m, Model) and not stock_base(m)), None)
+
     def from_beginning(self, checker: Checker) -> Checker:
         """Return ``checker``, made to try all initial states if the true one is unknown."""
         if not self.is_initial_unknown:
@@ -132,6 +140,8 @@ class CheckSpec:
             BadInput: An initial value does not suit its object.
         """
         contents = first_seen(history) if self.is_initial_unknown else self.initial
+        if contents is not None and (own := self.own_model) is not None:
+            return with_first_states(history, own, contents)
         if contents is None or contents == {}:
             return history
         vocabulary = self.codec.vocabulary
@@ -164,7 +174,10 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
     name = workload or asked.model or journaled or DEFAULT_MODEL
     # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)
-    if may_be_model and name in MODELS and not asked.of_transactions:
+    is_code = asked.model is not None and names_code(asked.model)
+    if is_code and asked.of_transactions:
+        raise BadInput(f"{asked.of_transactions[0]} needs a workload of transactions, not a model")
+    if may_be_model and (is_code or name in MODELS) and not asked.of_transactions:
         spec = replace(_by_model(name, asked), is_default=asked.model is None)
         return _begun_with(asked, spec)
     return _begun_with(asked, _by_workload(name, asked, opened))
@@ -174,6 +187,14 @@ def _begun_with(asked: CheckOptions, spec: CheckSpec) -> CheckSpec:
     """Return ``spec`` with the objects' initial values set from ``--initial``, if given."""
     if asked.initial is None or spec.name == f"--model {SEMAPHORE}":
         return spec
+    if (own := spec.own_model) is not None:
+        try:
+            return replace(spec, initial=freeze(msgspec.json.decode(asked.initial)))
+        except msgspec.DecodeError as error:
+            raise BadInput(
+                f"--initial: the model {own.name} needs its first state as JSON, not"
+                f" {asked.initial!r}"
+            ) from error
     if asked.initial == UNKNOWN:
         return replace(spec, initial=None, is_initial_unknown=True)
     initial = _initial(asked.initial)
@@ -224,6 +245,10 @@ def renamed_by(texts: Iterable[str]) -> dict[str, str]:
 def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
     if asked.options:
         raise BadInput("--option needs --workload")
+    if names_code(name):
+        own = load(name, Model, "--model")
+        codec = CODECS.get(stock_base(own) or "") or UserCalls.of(own)
+        return CheckSpec(name=f"--model {name}", codec=codec, checkers=(_condition(asked, own),))
     permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
     if isinstance(permits, Mapping | tuple):
         raise BadInput(f"--initial: the initial value of a {SEMAPHORE} is a number of permits")
@@ -240,14 +265,14 @@ def _condition(
     asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
 ) -> Checker:
     """Return the checker of ``asked.condition`` (by default linearizability) for ``model``."""
-    name = asked.condition or LINEARIZABLE
+    name, is_register = asked.condition or LINEARIZABLE, has_values(as_model(model))
     if name not in CONDITIONS:
-        fitting = known if has_values(model) else CONDITIONS_OF_ALL
+        fitting = known if is_register else CONDITIONS_OF_ALL
         raise BadInput(f"--condition: {not_one_of(name, fitting)}")
     if name == LINEARIZABLE:
         return LinearizabilityChecker(model, each=_each(asked.jobs))
     condition = Condition(name)
-    if condition is not Condition.SEQUENTIAL and not has_values(model):
+    if condition is not Condition.SEQUENTIAL and not is_register:
         raise BadInput(f"--condition: {NoSuchCondition(condition, model.name)}")
     staleness_max_ns = round((asked.staleness_max_seconds or 0) * 1e9)
     return WeakerChecker(model, condition, staleness_max_ns=staleness_max_ns)
@@ -371,7 +396,7 @@ def _as_asked(name: str, checker: Checker, asked: CheckOptions, known: Sequence[
                 f" --workload append, not {name}"
             )
         case LinearizabilityChecker(model=model):
-            return _condition(asked, as_model(model), known)
+            return _condition(asked, model, known)
         case _ if asked.condition is not None:
             raise BadInput(f"--workload {name} has its own condition; leave out --condition")
         case _:

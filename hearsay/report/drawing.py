@@ -84,11 +84,11 @@ def offending_index(ops: Sequence[Op]) -> int | None:
     return max(completed, key=lambda op: (op.completed, op.index)).index
 
 
-def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) -> Drawing | None:
+def draw(history: History, evidence: Sequence[int], culprit: int | None = None, *, is_timed: bool = True) -> Drawing | None:
     """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
 
-    ``is_timed`` is true if the history's times are nanoseconds, and false if they are just sequence
-    numbers.
+    ``culprit`` is the op to mark, by default the last to complete. ``is_timed`` is true if the
+    history's times are nanoseconds, and false if they are just sequence numbers.
     """
     named = frozenset(evidence)
     found = [op for op in history.ops if op.index in named]
@@ -100,7 +100,7 @@ def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) ->
     row_of = {process: row for row, process in enumerate(processes)}
     captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
     place, right = _places(ops, captions)
-    offending = offending_index(ops)
+    offending = culprit if culprit in {op.index for op in ops} else offending_index(ops)
     bars = tuple(
         _bar(op, caption, row=row_of[op.process], place=place, right=right, offending=offending)
         for op, caption in zip(ops, captions, strict=True)

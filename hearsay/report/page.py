@@ -215,7 +215,7 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             span=span,
             drawing=None
             if anomaly.cycle
-            else draw(history, anomaly.evidence, is_timed=report.is_timed),
+            else draw(history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed),
             cycle=draw_cycle(anomaly, history),
         )
         for number, (span, anomaly) in enumerate([*firsts, *others][:ANOMALIES_MAX])

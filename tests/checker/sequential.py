@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Inconsistent, Model
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -35,18 +35,8 @@ Run: TypeAlias = Callable[[State, Call], tuple[Answer, State] | None]
 """Maps (state, call) to (answer, next state), or to ``None`` if the call must wait."""
 
 
-class _Plain:
-    """A base for test models, with stubs for the methods that brute force does not use."""
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return False
-
-    def describe(self, state: State) -> str:
-        return str(state)
-
-
 @dataclass(frozen=True, slots=True)
-class Sequential(_Plain):
+class Sequential(Model[State]):
     """A model whose field ``run`` is a function that executes one call on a state (a tuple)."""
 
     name: str
@@ -206,7 +196,7 @@ def run_fenced(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 @dataclass(frozen=True, slots=True)
-class FencedMutex(_Plain):
+class FencedMutex(Model[State]):
     """A mutex with fencing tokens: an acquire may return any token greater than the last one."""
 
     name: str = "fenced-mutex"
@@ -229,7 +219,7 @@ def run_ids(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 @dataclass(frozen=True, slots=True)
-class UniqueIds(_Plain):
+class UniqueIds(Model[State]):
     """A generator of ids, which may return any id that it has not returned before."""
 
     name: str = "unique-ids"
@@ -262,7 +252,7 @@ MUTEX = semaphore(1)
 
 
 @dataclass(frozen=True, slots=True)
-class UnorderedQueue(_Plain):
+class UnorderedQueue(Model[State]):
     """A queue that returns any of its items, so the answer decides the next state."""
 
     name: str = "unordered-queue"

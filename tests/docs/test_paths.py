@@ -16,10 +16,8 @@ from tests.tidy.source_tree import PACKAGES
 _PATH = re.compile(r"`(?P<path>(?:[\w-]+/)+(?:[\w-]+\.(?:py|js|html|txt|json|toml|md))?)`")
 MADE_BY_RUNS = ("cluster-data", "runs")
 MADE_BY_READERS = {
-    *("workloads/tickets.py", "checker/models/maximum.py", "histories/formats/csv_lines.py"),
+    *("workloads/tickets.py", "histories/formats/csv_lines.py"),
     "mutants/transcripts/two-are-enough.txt",
-    "histories/corpus/linearizable/max-register/",
-    "histories/corpus/nonlinearizable/max-register/",
 }
 """The files that the recipes of docs/changing.md tell the reader to write."""
 

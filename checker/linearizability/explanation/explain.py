@@ -115,12 +115,12 @@ def explain(
     known = None if counterexample is None else _known(key, part, counterexample, model, budget)
     if known is not None and (prefix is None or known.culprit == prefix.op.index):
         clock = clock_for([part.op(index) for index in known.evidence])
-        details = (*known.details, *_prefix_lines(part, prefix, clock))
-        return replace(known, details=details, order=_order_of(prefix))
+        details = (*known.details, *prefix_lines(part, prefix, clock))
+        return replace(known, details=details, order=order_of(prefix))
     is_list = isinstance(model, AppendList)
     if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
         explanation, added = repeated
-        return _anomaly(key, explanation, (*added, prefix.op), prefix.op, order=_order_of(prefix))
+        return _anomaly(key, explanation, (*added, prefix.op), prefix.op, order=order_of(prefix))
     suspects = part.ops if within is None or prefix is not None else within
     reduced = minimal_part(
         suspects, prefix or counterexample, model, budget, is_first=prefix is not None
@@ -141,10 +141,10 @@ def explain(
             explanation, added = repeated
             return _anomaly(key, explanation, (*added, culprit.op), culprit.op)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
-    details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
+    details = (*_remarks(reduced), *prefix_lines(part, prefix, story.clock))
     stale = tell_of_texts(part.ops, evidence, culprit.op, story.clock) if is_text else None
     explanation, proof = stale or (story.explain(model, budget), evidence)
-    return _anomaly(key, explanation, proof, culprit.op, details=details, order=_order_of(prefix))
+    return _anomaly(key, explanation, proof, culprit.op, details=details, order=order_of(prefix))
 
 
 def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
@@ -208,7 +208,7 @@ def _remarks(reduced: Reduced) -> tuple[str, ...]:
     return () if reduced.is_minimal else (NOT_MINIMAL,)
 
 
-def _order_of(prefix: SearchCounterexample | None) -> tuple[int, ...]:
+def order_of(prefix: SearchCounterexample | None) -> tuple[int, ...]:
     """Return op indices in an order that explains all answers up to where a search got stuck.
 
     Only the last ``_ORDER_MAX`` indices are kept.
@@ -238,7 +238,7 @@ def _first_stuck(
     return found if isinstance(found, SearchCounterexample) else None
 
 
-def _prefix_lines(
+def prefix_lines(
     part: History, counterexample: SearchCounterexample | None, clock: Clock
 ) -> list[str]:
     """Describe how the longest linearizable prefix ends, and why the next op cannot follow."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from typing import Any, ClassVar, assert_never
 
 from hearsay.checker.base import Budget, Model, has_values
@@ -15,8 +16,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
-from hearsay.checker.models.nondeterministic import as_model
-from hearsay.checker.models.opaque import model_for
+from hearsay.checker.models.shortcuts import judge_by, model_for
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos
@@ -39,7 +39,10 @@ class NoSuchCondition(CheckerError, ValueError):
     """The chosen consistency condition, such as "regular", is not defined for the model."""
 
     def __init__(self, condition: Condition, model: str) -> None:
-        super().__init__(f"{condition.value} works only for registers, not for a {model}")
+        super().__init__(
+            f"{condition.value} works only for registers, not for a {model}; every model can be"
+            " checked for sequential, and help(hearsay.Model) says what makes one a register"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +68,9 @@ class WeakerChecker:
         return self.condition.value
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        model = as_model(self.model)
+        return judge_by(self.model, history, partial(self._check, budget=budget))
+
+    def _check(self, history: History, model: Model[Any], budget: Budget) -> Verdict:
         if self.condition is Condition.SEQUENTIAL:
             # Imported late: the import is slow, and few histories need it.
             from hearsay.checker.linearizability.weaker.sequential import (  # noqa: PLC0415

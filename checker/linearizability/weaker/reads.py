@@ -13,7 +13,7 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.base import ValueModel, answers_in
+from hearsay.checker.base import ValueModel, answers_in, by_object, object_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import UNTOLD, Failed, Ok, observes
 from hearsay.histories.history import History
@@ -183,8 +183,10 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
     anomalies: list[Anomaly] = []
     free = 0
     initial = _first_values(history, model)
-    for key, part in history.by_key().items():
-        writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
+    for key, part in by_object(history, model).items():
+        writes = RegisterWrites(
+            part.ops, model, initial.get(object_of(part.ops[0].call, model), model.initial)
+        )
         for op in part.ops:
             if writes.value_seen(op) is None:
                 continue
@@ -198,7 +200,10 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
 
 def _first_values(history: History, model: ValueModel) -> dict[str, Hashable]:
     """Return the initial value of each key that has one of its own."""
-    return {call.key: model.installs(call, outcome) for call, outcome in history.initial.calls}
+    return {
+        object_of(call, model): model.installs(call, outcome)
+        for call, outcome in history.initial.calls
+    }
 
 
 def _without(exempt: Mapping[str, int], history: History) -> Observations:
@@ -224,8 +229,10 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     anomalies: list[Anomaly] = []
     first = unwritten = 0
     initial = _first_values(history, model)
-    for key, part in history.by_key().items():
-        writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
+    for key, part in by_object(history, model).items():
+        writes = RegisterWrites(
+            part.ops, model, initial.get(object_of(part.ops[0].call, model), model.initial)
+        )
         newest: dict[int, _Newest] = {}
         for op in part.ops:
             if writes.value_seen(op) is None:

@@ -15,7 +15,15 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any, Final, Generic
 
-from hearsay.checker.base import Budget, Inconsistent, Model, State, answers_in, has_values
+from hearsay.checker.base import (
+    Budget,
+    Inconsistent,
+    Model,
+    State,
+    answers_in,
+    has_values,
+    object_of,
+)
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
@@ -114,7 +122,7 @@ class _Search(Generic[State]):
         # For each op that its process left behind: that process's program, and its length then.
         self._awaited: dict[int, tuple[int, int]] = {}
         for op in ops:
-            keys.setdefault(op.call.key, len(keys))
+            keys.setdefault(object_of(op.call, model), len(keys))
             if isinstance(op.outcome, Failed):
                 continue
             if op.left_by in programs:
@@ -173,7 +181,7 @@ class _Search(Generic[State]):
         session, before = self._awaited.get(op.index, (number, 0))
         if at.done[session] < before:
             return None
-        key = self._keys[op.call.key]
+        key = self._keys[object_of(op.call, self._model)]
         outcome = op.outcome if isinstance(op.outcome, Ok) else None
         after = self._model.step(at.states[key], op.call, outcome)
         if isinstance(after, Inconsistent):
@@ -211,7 +219,9 @@ class _Search(Generic[State]):
 
     def state_of(self, op: Op) -> str:
         assert self.farthest is not None, "run() must be called first"
-        return self._model.describe(self.farthest.states[self._keys[op.call.key]])
+        return self._model.describe(
+            self.farthest.states[self._keys[object_of(op.call, self._model)]]
+        )
 
 
 class _Oracle(Generic[State]):
@@ -261,11 +271,11 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         else:
             brought = None if model.observes_only(op.call, answer_of(op)) else True
         if brought is not None:
-            bringing.setdefault((op.call.key, brought), []).append(position)
+            bringing.setdefault((object_of(op.call, model), brought), []).append(position)
     return [
         bringing.get(
             (
-                op.call.key,
+                object_of(op.call, model),
                 model.needs(op.call, answer_of(op)) if has_values(model) else True,
             ),
             [],

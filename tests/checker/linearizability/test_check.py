@@ -5,12 +5,12 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.base import Budget, Checker, Inconsistent
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, check, witness
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
@@ -233,37 +233,21 @@ def test_thirty_crashed_writes_on_one_key_are_decided(seen: bool) -> None:
     assert holds(check(parse_history("\n".join(lines)), CasRegister()))
 
 
-@dataclass(frozen=True, slots=True)
-class BrokenModel:
-    name: str = "broken"
-    initial: int = 0
+def test_a_search_that_crashes_proves_nothing_and_hides_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    step = CasRegister.step
 
-    def step(self, state: int, call: Call, _: Ok | None) -> int | Inconsistent:
+    def broken(self: CasRegister, state: Any, call: Call, outcome: Ok | None) -> Any:
         if call.key == "bad":
             raise ZeroDivisionError("by zero")
-        return Inconsistent("never") if call.key == "wrong" else state
+        return step(self, state, call, outcome)
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:  # noqa: ARG002
-        return False
-
-    def describe(self, state: int) -> str:
-        return str(state)
-
-
-def test_a_checker_that_crashes_proves_nothing_and_hides_nothing() -> None:
-    verdict = check(parse_history("0: write bad 1 [1, 2]\n0: write good 1 [3, 4]"), BrokenModel())
+    monkeypatch.setattr(CasRegister, "step", broken)
+    verdict = check(parse_history("0: write bad 1 [1, 2]\n0: write good 1 [3, 4]"), CasRegister())
     assert verdict == Inconclusive(Cause.CHECKER_CRASHED, "key bad: ZeroDivisionError: by zero")
-    verdict = check(parse_history("0: write bad 1 [1, 2]\n0: write wrong 1 [3, 4]"), BrokenModel())
+    verdict = check(parse_history("0: write bad 1 [1, 2]\n0: read x -> 1 [3, 4]"), CasRegister())
     assert isinstance(verdict, Invalid)
-
-
-def test_a_model_without_values_keeps_all_its_mutators_as_evidence() -> None:
-    verdict = check(
-        parse_history("0: write a 1 [1, 2]\n0: write wrong 1 [3, 4]\n1: write wrong 2 [3, 4]"),
-        BrokenModel(),
-    )
-    assert isinstance(verdict, Invalid)
-    assert verdict.anomalies[0].evidence == (1, 2)
 
 
 def test_many_keys_and_crashes_of_a_correct_register_raise_no_alarm() -> None:

@@ -6,11 +6,10 @@ from collections.abc import Sequence
 
 import pytest
 
-from hearsay.checker.base import Inconsistent
+from hearsay.checker.base import Choice, Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.models.nondeterministic import Choice
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import (
     Acquire,
@@ -123,7 +122,7 @@ def test_model_forbids_illegal_histories(name: str, initial: Scalar, script: Scr
     assert first_refusal(name, initial, script) == len(script) - 1
 
 
-class LossyRegister:
+class LossyRegister(Model[int]):
     """A register that may forget a write; it shows how little code a model needs."""
 
     initial = 0

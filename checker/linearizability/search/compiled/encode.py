@@ -223,7 +223,7 @@ def _kinds(
     Rows have the same kind if their calls and answers are equal; the first argument of a call
     counts only if ``by_argument``.  Kinds are numbered in the order of first use.
     """
-    if (columns.f >= _BEYOND_COLUMNS).any():
+    if len(columns.keys) > 1 or (columns.f >= _BEYOND_COLUMNS).any():
         known: dict[Hashable, int] = {}
         numbers = (known.setdefault(_does(ops[row]), len(known)) for row in rows.tolist())
         kind = np.fromiter(numbers, np.int32, rows.size)

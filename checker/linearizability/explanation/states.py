@@ -1,0 +1,161 @@
+"""Explain a violation of any model: the last possible state, and the ops that cannot follow it.
+
+Nothing is known of the model but its ``step``, so leaving an operation out may itself make a
+violation. Making one indeterminate cannot: every order that was legal stays legal. The evidence is
+the first impossible answer, and those concurrent answers without which it would be possible.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Any, Final
+
+from hearsay.checker.base import Budget, Inconsistent, Model
+from hearsay.checker.delta_debugging import ddmin
+from hearsay.checker.linearizability.answer import Undecided
+from hearsay.checker.linearizability.engines import find
+from hearsay.checker.linearizability.explanation.explain import (
+    KIND,
+    SOURCE,
+    order_of,
+    prefix_lines,
+)
+from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL
+from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.history import History
+from hearsay.histories.notation import clock_for, describe_call, describe_key, describe_outcome
+from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
+from hearsay.histories.quantities import format_count
+
+_OPEN: Final = Indeterminate("its answer is not needed")
+_STATES_MAX: Final = 100_000
+_SEARCHES_MAX: Final = 40
+_TEXT_MAX: Final = 200
+
+
+def explain_by_states(
+    key: str, part: History, found: SearchCounterexample, model: Model[Any], budget: Budget
+) -> Anomaly:
+    """Build the ``Anomaly`` of an object whose operations, ``part``, a search has refuted."""
+    first, _ = find(part.ops, model, budget, traced=True, looks_ahead=False)
+    where = f" on {describe_key(key)}" if key else ""
+    if not isinstance(first, SearchCounterexample) or not first.dead_ends:
+        return Anomaly(
+            kind=KIND,
+            source=SOURCE,
+            evidence=tuple(sorted(op.index for op in (*_overlapping(part, found.op), found.op))),
+            explanation=f"no order of the operations{where} explains all their answers; the"
+            f" search for one ended at {_briefly(found.op)}",
+            details=(NOT_MINIMAL,),
+            culprit=found.op.index,
+        )
+    culprit = first.op
+    ends = sorted(first.dead_ends, key=lambda end: (_distance(end, culprit), -len(end.order)))
+    first = replace(first, dead_ends=tuple(map(_shortened, ends)))
+    end = first.dead_ends[0]
+    rivals, is_minimal = _rivals(part, culprit, model, budget)
+    cause = _cause([part.op(index) for index in end.order], culprit, model)
+    evidence = {op.index: op for op in (*cause, *rivals, culprit)}
+    clock = clock_for(evidence.values())
+    after = f"after {_briefly(cause[0])}, " if cause else ""
+    others = f" (or {format_count(len(ends) - 1, 'other')})" if len(ends) > 1 else ""
+    given = f", given {' and '.join(map(_briefly, rivals))}" if rivals else ""
+    return Anomaly(
+        kind=KIND,
+        source=SOURCE,
+        evidence=tuple(sorted(evidence)),
+        headline=f"Impossible answer{where}: {_briefly(culprit)}",
+        explanation=(
+            f"{f'key {describe_key(key)}: ' if key else ''}{after}the last possible state is"
+            f" {end.state}{others}; {_briefly(culprit)} between {clock(culprit.invoked)} and"
+            f" {clock(culprit.completed)} cannot follow it{given}: {end.reason}"
+        ),
+        details=(*(() if is_minimal else (NOT_MINIMAL,)), *prefix_lines(part, first, clock)),
+        culprit=culprit.index,
+        order=order_of(first),
+    )
+
+
+def _overlapping(part: History, culprit: Op) -> list[Op]:
+    return [
+        op
+        for op in part.ops
+        if isinstance(op.outcome, Ok)
+        and op.index != culprit.index
+        and op.invoked <= culprit.completed
+        and op.completed >= culprit.invoked
+    ]
+
+
+def _rivals(
+    part: History, culprit: Op, model: Model[Any], budget: Budget
+) -> tuple[tuple[Op, ...], bool]:
+    """Return the concurrent answers that make ``culprit`` impossible, and whether none is spare."""
+    overlapping = _overlapping(part, culprit)
+    begun = [op for op in part.ops if op.invoked <= culprit.completed]
+    spare = max(op.process for op in begun) + 1
+    budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
+    decided: list[bool] = []
+
+    @cache
+    def suffice(kept: tuple[Op, ...]) -> bool:
+        if len(decided) >= _SEARCHES_MAX or budget.deadline():
+            decided.append(False)
+            return False
+        opened = {op.index for op in overlapping} - {op.index for op in kept}
+        ops = [
+            replace_fields(op, outcome=_OPEN, completed=FOREVER, process=spare + op.index)
+            if op.index in opened
+            else op
+            for op in begun
+        ]
+        found, _ = find(ops, model, budget, traced=True, looks_ahead=False)
+        decided.append(not isinstance(found, Undecided))
+        # An answer that comes later may need operations that were cut off.
+        return isinstance(found, SearchCounterexample) and found.op.index == culprit.index
+
+    return ddmin(overlapping, suffice), all(decided)
+
+
+def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...]:
+    """Return the op of ``order`` since which ``culprit`` is impossible, or else the last change."""
+    state = model.initial
+    changes: list[tuple[Op, object]] = []
+    for op in order:
+        before, state = state, model.step(state, op.call, answer_of(op))
+        if state != before:
+            changes.append((op, before))
+    for op, before in reversed(changes):
+        if not isinstance(model.step(before, culprit.call, answer_of(culprit)), Inconsistent):
+            return (op,)
+    return tuple(op for op, _ in changes[-1:])
+
+
+def _distance(end: DeadEnd, culprit: Op) -> int:
+    """Count the words in which a dead end differs from the answer; the nearest explains best."""
+    answer = describe_outcome(culprit.call, culprit.outcome)
+    return len({*re.findall(r"\w+", end.reason)} ^ {*re.findall(r"\w+", answer)})
+
+
+def _shortened(end: DeadEnd) -> DeadEnd:
+    return replace(end, state=_cut(end.state), reason=_cut(end.reason))
+
+
+def _briefly(op: Op) -> str:
+    outcome = (
+        describe_outcome(op.call, op.outcome)
+        if isinstance(op.outcome, Ok)
+        else "(of unknown outcome)"
+    )
+    answer = f" {outcome}" if outcome.startswith(("->", "(")) else ""
+    return _cut(f"process {op.process}'s {describe_call(op.call)}{answer}")
+
+
+def _cut(text: str) -> str:
+    half = _TEXT_MAX // 2
+    return text if len(text) <= _TEXT_MAX else f"{text[:half]} ... {text[-half:]}"
