@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Generic, Protocol, TypeGuard, TypeVar, cast, runtime_checkable
 
 from hearsay.checker.verdict import Observations, Verdict
-from hearsay.histories.call import Call, GenerateId, Ok, Txn, Value
+from hearsay.histories.call import Call, GenerateId, Ok, Txn
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value

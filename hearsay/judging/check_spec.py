@@ -20,8 +20,9 @@ from hearsay.checker.linearizability.weaker.conditions import (
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_first_states
 from hearsay.checker.models.shortcuts import as_model
-from hearsay.checker.transactions.options import WORKLOADS as KINDS, KeyAssumptions
 from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import WORKLOADS as KINDS
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.errors import BadInput
 from hearsay.histories.beginning import first_seen, with_beginning

@@ -84,7 +84,9 @@ def offending_index(ops: Sequence[Op]) -> int | None:
     return max(completed, key=lambda op: (op.completed, op.index)).index
 
 
-def draw(history: History, evidence: Sequence[int], culprit: int | None = None, *, is_timed: bool = True) -> Drawing | None:
+def draw(
+    history: History, evidence: Sequence[int], culprit: int | None = None, *, is_timed: bool = True
+) -> Drawing | None:
     """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
 
     ``culprit`` is the op to mark, by default the last to complete. ``is_timed`` is true if the
