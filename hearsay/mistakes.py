@@ -77,7 +77,7 @@ def blaming(what: str, function: Callable[..., object]) -> Iterator[None]:
     except (UserCodeFailed, KeyboardInterrupt, MemoryError, GeneratorExit):
         raise
     except BaseException as error:
-        if _raised_at(error) is None and _is_ours(function):
+        if is_ours(error, function):
             raise
         raise UserCodeFailed(f"{what} raised {raised_by(error, function)}") from error
 
@@ -167,15 +167,17 @@ def raised_by(error: BaseException, function: Callable[..., object]) -> Raised:
     return Raised(error, _raised_at(error) or defined_at(function))
 
 
+def is_ours(error: BaseException, function: Callable[..., object]) -> bool:
+    """Return whether ``function``, and all code that it ran to raise ``error``, are Hearsay's."""
+    module = str(getattr(function, "__module__", ""))
+    return module.startswith("hearsay.") and _raised_at(error) is None
+
+
 def _raised_at(error: BaseException) -> str | None:
     if isinstance(error, SyntaxError) and error.filename is not None:
         return f"{error.filename}:{error.lineno}"
     walked = traceback.walk_tb(error.__traceback__)
     return _innermost((frame.f_code, line) for frame, line in walked)
-
-
-def _is_ours(function: Callable[..., object]) -> bool:
-    return str(getattr(function, "__module__", "")).startswith("hearsay.")
 
 
 def _stack(thread: threading.Thread) -> list[FrameType]:

@@ -6,10 +6,10 @@ import asyncio
 import resource
 import signal
 import threading
-from collections.abc import Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
+from types import UnionType
 from typing import Final
 
 from hearsay.driver.planning import driver_of
@@ -17,11 +17,10 @@ from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.journal import JournalWriter
 from hearsay.judging.asked import checkers_of
-from hearsay.lab.cluster.system import LiveSystem
-from hearsay.lab.cluster.timeouts import GRACE_MS
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.loop_errors import LoopErrors
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import ProxyUnavailable, UnsupportedFault
 from hearsay.nemesis.fault import FillDisk, LosePower
@@ -34,10 +33,9 @@ from hearsay.runs.seal import seal
 from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
-from hearsay.systems.base import RunningSystem
-from hearsay.systems.clocked import ClockedUserSystem
 from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.faults.syncs import build_library
+from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System
 from hearsay.systems.processes import UserSystem
 from hearsay.wall_clock import RunClock
@@ -63,7 +61,7 @@ async def run_live(
     clock: RunClock,
     watcher: Watcher,
     *,
-    system: System | None = None,
+    system: System,
     stop_on_violation: bool = False,
 ) -> Incomplete | None:
     """Run a cluster with clients and faults; write the journal and the traces to ``run``.
@@ -71,8 +69,7 @@ async def run_live(
     On SIGINT or SIGTERM the faults are healed, the nodes are stopped, and the records are kept.
 
     Args:
-        system: The user's system that ``options`` names, as ``prepare`` returns it; ``None`` for
-            the built-in cluster.
+        system: The system that ``options`` names, as ``prepare`` returns it.
         stop_on_violation: If true, end the run as soon as a violation is certain.
 
     Returns:
@@ -86,6 +83,7 @@ async def run_live(
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
+    system = _for_run(system, options)
     chosen = workload_of(options)
     monitor = monitor_for(chosen.name, checkers_of(options)) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
@@ -94,8 +92,8 @@ async def run_live(
         chosen,
         schedule,
         first_read=chosen.first_read,
-        grace_ms=GRACE_MS if system is None else system.grace_ms,
-        interleaves_transactions=system is not None and system.interleaves_transactions,
+        grace_ms=system.grace_ms,
+        interleaves_transactions=system.interleaves_transactions,
     )
     _allow_many_connections()
     try:
@@ -117,13 +115,11 @@ async def run_live(
                 )
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
-                if isinstance(running, UserSystem):
-                    running.guarded.shapes = shapes_of(chosen.answers)
-                    running.guarded.on_wrong = live.interrupt
-                    running.on_alarm = live.log_alarmed
+                running.guarded.shapes = shapes_of(chosen.answers)
+                running.guarded.on_wrong = live.interrupt
+                running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)
-        if isinstance(running, UserSystem):
-            running.guarded.check()
+        running.guarded.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
@@ -131,12 +127,12 @@ async def run_live(
     seal(run)
     if driver.mistake is not None:
         raise driver.mistake
-    if isinstance(running, UserSystem) and running.guarded.wrong is not None:
+    if running.guarded.wrong is not None:
         return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
 
-async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
+async def _check_supported(schedule: Schedule, system: UserSystem) -> None:
     try:
         check_supported((step.fault for step in schedule.steps), system)
     except UnsupportedFault as error:
@@ -145,9 +141,7 @@ async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
         raise BadInput(f"--faults: {error}") from error
 
 
-async def _await_first_settling(
-    options: RunOptions, run: RunDirectory, system: RunningSystem
-) -> None:
+async def _await_first_settling(options: RunOptions, run: RunDirectory, system: UserSystem) -> None:
     """Wait until ``system`` has settled: a system that never worked cannot be tested.
 
     Raises:
@@ -155,8 +149,7 @@ async def _await_first_settling(
         EnvironmentFailure: The system did not settle in time.
     """
     has_settled, obstacle, _ = await system.settle(FIRST_SETTLING_MAX_S)
-    if isinstance(system, UserSystem):
-        system.guarded.check()
+    system.guarded.check()
     if not has_settled and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
@@ -164,26 +157,28 @@ async def _await_first_settling(
         )
 
 
+def _for_run(system: System, options: RunOptions) -> System:
+    with blaming("--system: for_run()", system.for_run):
+        made: object = watched(partial(system.for_run, options), "for_run()", QUESTION_MAX_S)
+    if not isinstance(made, System):
+        raise mistake_in(system.for_run, f"--system: for_run() returned {made!r}, not a System")
+    return made
+
+
 def _system(
-    options: RunOptions,
-    chosen: Workload,
-    schedule: Schedule,
-    run: RunDirectory,
-    system: System | None,
-) -> RunningSystem:
-    rng = derive(options.seed, "system")
-    if system is None:
-        return LiveSystem(options, chosen, run.nodes, rng)
-    faults = [step.fault for step in schedule.steps]
-    needs_library = any(isinstance(fault, LosePower | FillDisk) for fault in faults)
-    make: Callable[..., UserSystem] = UserSystem
-    if any(isinstance(fault, ClockFault) for fault in faults):
-        make = partial(ClockedUserSystem, library=find_library())
-    return make(
-        *(system, options.nodes, run.nodes, rng),
+    options: RunOptions, chosen: Workload, schedule: Schedule, run: RunDirectory, system: System
+) -> UserSystem:
+    def needs_library(group: str, kinds: type | UnionType) -> bool:
+        is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
+        return is_planned and group not in system.failpoints
+
+    records = needs_library("power", LosePower) or needs_library("disk", FillDisk)
+    return UserSystem(
+        *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
-        recorder=build_library(run.nodes / "syncs") if needs_library else None,
+        libfaketime=find_library() if needs_library("clock", ClockFault) else None,
+        recorder=build_library(run.nodes / "syncs") if records else None,
     )
 
 

@@ -35,12 +35,13 @@ from hearsay.systems.interface.system import System, overrides
 _ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable})
 """Hearsay's means for these damage files blindly, or need a library that some programs ignore."""
 
-_FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
+FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
     "clock": (Skewable,),
     "disk": (Fillable, DiskFaulty),
     "power": (Powered,),
     "crash": (Crashable,),
 }
+"""The capabilities that each group of ``System.failpoints`` gives a system."""
 
 _TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
@@ -117,7 +118,7 @@ def _lacking(system: System) -> Mapping[type, str]:
 
 def _native(system: System) -> frozenset[type]:
     """Return the capabilities for which ``system`` has means of its own."""
-    groups = (needs for group, needs in _FAILPOINTS.items() if group in system.failpoints)
+    groups = (needs for group, needs in FAILPOINTS.items() if group in system.failpoints)
     return frozenset[type]().union(*groups, [Damageable] if overrides(system, "damage") else [])
 
 

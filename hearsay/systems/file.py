@@ -20,14 +20,14 @@ from hearsay.judging.asked import with_promise
 from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
 from hearsay.mistakes import BUNDLED
-from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import settings_in
-from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.systems.abilities import catalogue_of
+from hearsay.system_table import SYSTEMS
+from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
 from hearsay.user_workloads import place_in, stock_name, workloads_of
@@ -40,7 +40,7 @@ _METHODS: Final = ("command", "address", "start", *chain(*_PAIRS))
 
 def prepare(
     options: RunOptions, schedule: Schedule, given: System | None = None
-) -> tuple[System | None, RunOptions]:
+) -> tuple[System, RunOptions]:
     """Load the system of ``options``, apply the ``--set`` values, and check that it fits the run.
 
     Args:
@@ -49,8 +49,7 @@ def prepare(
         given: The system, if it is already loaded.
 
     Returns:
-        The system (``None`` for the built-in cluster), and the options of the run, which now
-        include the system's consistency guarantee.
+        The system, and the options of the run, which now include its consistency guarantee.
 
     Raises:
         BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
@@ -58,8 +57,6 @@ def prepare(
         EnvironmentFailure: This machine cannot make live runs.
     """
     require_linux()
-    if options.system == BUILT_IN:
-        return None, options
     system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
     try:
@@ -75,8 +72,6 @@ def load_catalogue(options: RunOptions, given: System | None = None) -> Catalogu
     Raises:
         BadInput: The system cannot be loaded, or is incomplete.
     """
-    if options.system == BUILT_IN:
-        return STOCK
     system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
     return catalogue_of(system)
@@ -89,13 +84,13 @@ def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict
     ``given`` is the system, if it is already loaded. Raises what ``load_system`` raises.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
-    if chosen.get("system", "none") in ("none", BUILT_IN):
-        return {"workload": OPTIONS["workload"].default, **chosen}
-    system = with_settings(given or load_system(chosen["system"]), settings_in(chosen))
+    name = chosen.get("system", "none")
+    name = OPTIONS["system"].default if name == "none" else name
+    system = with_settings(given or load_system(name), settings_in(chosen))
     wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
     workload = _workload_for(system, wanted)
     if isinstance(workload, Workload) and workload is not wanted:
-        where = SYSTEMS[name].module if (name := chosen["system"]) in SYSTEMS else name
+        where = SYSTEMS[name].module if name in SYSTEMS else name
         workload = place_in(where, workload, is_given=given is not None)
     return {"workload": workload, "nodes": system.default_nodes, **chosen}
 
@@ -170,13 +165,24 @@ def _require_complete(system: System) -> None:
     for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
-    for attribute in ("ports", "files", "log_alarms", "refusals"):
+    for attribute in ("ports", "files", "log_alarms", "refusals", "failpoints"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
                 f"--system: {name}.{attribute} is {value!r}, not a tuple; a tuple of one element"
                 ' needs a comma: ("one",)'
             )
+    for group in system.failpoints:
+        if group not in FAILPOINTS:
+            raise BadInput(f"--system: {name}.failpoints: {not_one_of(group, FAILPOINTS)}")
+        if not all(overrides(system, method) for method in ("command", "impose", "lift")):
+            raise BadInput(
+                f"--system: {name} has failpoints, so it needs command(), impose() and lift()"
+            )
+    if system.messages not in (None, "lines", "grpc") and not hasattr(system.messages, "carries"):
+        raise BadInput(
+            f'--system: {name}.messages is {system.messages!r}, not "lines", "grpc" or a parser'
+        )
     if not system.ports:
         raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
     if any(map(_is_outside, system.files)):

@@ -9,18 +9,25 @@ from __future__ import annotations
 import asyncio
 import inspect
 import socket
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, cast
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, Final, TypeVar, cast
+
+import msgspec
 
 from hearsay.histories.call import Ok, Outcome
-from hearsay.mistakes import Raised, UserCodeFailed, defined_at
+from hearsay.histories.cluster.event import Wait
+from hearsay.mistakes import Raised, UserCodeFailed, defined_at, mistake_in
+from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import Client, System
-from hearsay.systems.user_code import UserLoop, UserThread
+from hearsay.systems.interface.system import Client, Damage, System
+from hearsay.systems.user_code import UserLoop, UserThread, run_here
 from hearsay.workloads.shapes import Answers
+
+Answer = TypeVar("Answer")
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""
@@ -181,20 +188,50 @@ class GuardedSystem:
             return answer.name
         return self._text_or_none("leader", answer)
 
-    async def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Return why the system has not settled yet, or ``None`` if it has.
+    async def reason(self, question: Callable[..., object], *about: object) -> str | None:
+        """Return the answer of ``unsettled``, ``disconnected`` or ``indispensable``: why not yet.
 
         Raises:
-            UserCodeFailed: ``System.unsettled`` timed out, has a bug, or returned a wrong type.
+            UserCodeFailed: The method timed out, has a bug, or returned a wrong type.
         """
         try:
-            answer = await self._answer(self.system.unsettled, nodes)
+            answer = await self._answer(question, *about)
         except _NotReached as error:
             return str(error)
-        reason = self._text_or_none("unsettled", answer)
+        reason = self._text_or_none(question.__name__, answer)
         if reason is None and answer is not None:
-            raise UserCodeFailed(f"unsettled() returned {answer!r}, not a string or None")
+            raise UserCodeFailed(f"{question.__name__}() returned {answer!r}, not a string or None")
         return reason
+
+    async def sources(self, nodes: Sequence[Node]) -> Mapping[str, str]:
+        return await self._detail(self.system.sources, nodes, dict[str, str]) or {}
+
+    async def waits(self, nodes: Sequence[Node]) -> tuple[Wait, ...]:
+        return await self._detail(self.system.waits, nodes, tuple[Wait, ...]) or ()
+
+    async def summary(self, nodes: Sequence[Node]) -> str:
+        return await self._detail(self.system.summary, nodes, str) or ""
+
+    async def failpoint(
+        self, method: Callable[..., object], node: Node, failpoint: Failpoint, seconds: float | None
+    ) -> Evidence:
+        """Call ``System.impose`` or ``lift``, with a time limit unless ``seconds`` is ``None``.
+
+        Raises:
+            ProcessFailed: The node did not answer.
+            UserCodeFailed: The method has a bug.
+        """
+        try:
+            return _evidence(method, await self._within(seconds, method, node, failpoint))
+        except Raised as error:
+            if error.is_mistake:
+                raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
+            raise ProcessFailed(f"{node.name}: {method.__name__}(): {error}") from error
+
+    async def damage(self, node: Node, how: Damage) -> Evidence:
+        """Damage the files of ``node``; raise ``UserCodeFailed`` if ``System.damage`` fails."""
+        did = await self._must(self.system.damage, node, how, seconds=ORDER_MAX_S)
+        return Evidence(effect=True) if did is None else _evidence(self.system.damage, did)
 
     # --- running the user's code -----------------------------------------------
 
@@ -208,6 +245,8 @@ class GuardedSystem:
         Raises:
             Raised: The function raised any exception.
         """
+        if self.system.never_blocks:
+            return await run_here(function, *arguments)
         assert self._loop is not None, "open comes first"
         if inspect.iscoroutinefunction(function):
             return await self._loop.run(function, *arguments)
@@ -236,7 +275,9 @@ class GuardedSystem:
             if self.on_wrong is not None:
                 self.on_wrong(self.wrong)
 
-    async def _within(self, seconds: float, function: Callable[..., Any], *given: object) -> Any:
+    async def _within(
+        self, seconds: float | None, function: Callable[..., Any], *given: object
+    ) -> Any:
         """Run a function of the user's; raise ``Raised`` if it does not return in time."""
         try:
             async with asyncio.timeout(seconds):
@@ -252,8 +293,8 @@ class GuardedSystem:
         except Raised as error:
             raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
 
-    async def _answer(self, question: Callable[..., Any], about: object) -> Any:
-        """Return ``question(about)``, a call of a user's method, within ``QUESTION_MAX_S``.
+    async def _answer(self, question: Callable[..., Any], *about: object) -> Any:
+        """Return ``question(*about)``, a call of a user's method, within ``QUESTION_MAX_S``.
 
         Raises:
             _NotReached: The method raised an error of the network or of its client library.
@@ -262,7 +303,7 @@ class GuardedSystem:
         name = f"{question.__name__}()"
         try:
             async with asyncio.timeout(QUESTION_MAX_S):
-                return await self.run(question, about)
+                return await self.run(question, *about)
         except TimeoutError as error:
             late = f"{name} did not return within {QUESTION_MAX_S:g} s ({defined_at(question)})"
             raise UserCodeFailed(late) from error
@@ -271,6 +312,18 @@ class GuardedSystem:
                 raise _NotReached(error.said) from error
             self.blame(f"{name}: {error}")
             raise UserCodeFailed(f"{name}: {error}") from error
+
+    async def _detail(
+        self, question: Callable[..., Any], nodes: Sequence[Node], kind: type[Answer]
+    ) -> Answer | None:
+        """Return an answer of this ``kind`` that the run can do without; ``None`` if none comes."""
+        try:
+            return msgspec.convert(await self._answer(question, nodes), kind)
+        except msgspec.ValidationError as error:
+            self.blame(str(mistake_in(question, f"{question.__name__}() returned: {error}")))
+        except (UserCodeFailed, _NotReached):
+            pass
+        return None
 
     def _text_or_none(self, method: str, answer: object) -> str | None:
         """Return ``answer`` if it is a string or ``None``; otherwise blame the user's method."""
@@ -286,6 +339,13 @@ class GuardedSystem:
 
 class _NotReached(Exception):
     """The user's ``ready``, ``leader`` or ``unsettled`` failed because a node is unreachable."""
+
+
+def _evidence(method: Callable[..., object], answer: object) -> Evidence:
+    if answer is None or isinstance(answer, Evidence):
+        return answer or Evidence()
+    problem = f"--system: {method.__name__}() returned {answer!r}, neither Evidence nor None"
+    raise mistake_in(method, problem)
 
 
 async def _awaited(answer: Awaitable[Any]) -> Any:

@@ -2,27 +2,32 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from hearsay.nemesis.errors import CannotBite
 from hearsay.nemesis.proxy.control import ProxyLayer
-from hearsay.system_under_test.conditions import CallCondition, Condition
+from hearsay.system_under_test.conditions import CallCondition, Condition, Lossy
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 
 
 class Proxied:
     """A base class for systems whose link faults (``Partitionable``) are injected by proxies.
 
-    Subclasses must set ``_proxies`` and ``_hides_calls``. The latter is ``None`` if proxies can
-    recognize individual calls in the traffic; otherwise it is a text that says why they cannot.
+    Subclasses must set ``_proxies``, and ``_messages`` to the value of ``System.messages``.
     """
 
     _proxies: ProxyLayer
-    _hides_calls: str | None
+    _messages: object
 
     def cannot_suffer(self, condition: Condition) -> str | None:
-        return self._hides_calls if isinstance(condition, CallCondition) else None
+        if self._messages == "lines" and isinstance(condition, Lossy):
+            return None
+        if self._messages in (None, "lines") and isinstance(condition, CallCondition):
+            return (
+                "this fault hits single RPCs, but proxies cannot parse the system's protocol"
+                " (see System.messages), nor any under TLS"
+            )
+        return None
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Apply ``condition`` to ``links`` until it is lifted.
@@ -47,16 +52,6 @@ class Proxied:
 
     async def heal(self) -> str:
         return await self._proxies.heal()
-
-    async def _clients_cut_off(self, nodes: Iterable[str]) -> str | None:
-        """Describe the first of ``nodes`` that clients cannot reach, or return ``None``."""
-        for node in nodes:
-            try:
-                _, writer = await asyncio.open_connection(*self._proxies.address(CLIENTS, node))
-                writer.close()
-            except OSError as error:
-                return f"clients cannot reach {node}: {error}"
-        return None
 
     def _route(self, source: str, target: str) -> str:
         host, port = self._proxies.address(source, target)

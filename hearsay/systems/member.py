@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from hearsay.mistakes import UserCodeFailed
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.faults.failpoints import Failpoints
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
@@ -16,11 +20,20 @@ from hearsay.systems.interface.system import overrides
 class Member:
     """One node: either a child process of Hearsay, or controlled through the user's methods."""
 
-    def __init__(self, guarded: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
-        """Represent ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
+    def __init__(
+        self,
+        guarded: GuardedSystem,
+        node: Node,
+        process: ChildProcess | None = None,
+        command: Sequence[str] = (),
+    ) -> None:
+        """Represent ``node``; if Hearsay runs it as ``process``, ``command`` is its first one."""
         self.node: Final = node
         self.process: Final = process
+        self.failpoints: Final = Failpoints(guarded, node, process)
         self._guarded = guarded
+        self._command = command
+        self._starts = 0
         self._is_down = False
         self._is_paused = False
 
@@ -34,10 +47,16 @@ class Member:
 
     async def start(self) -> None:
         """Start the node unless it runs; raise ``ProcessFailed`` if it does not start."""
-        if self.process is not None:
-            await self.process.start()
-        elif self._is_down:
+        if self.running:
+            return
+        if self.process is None:
             await self._guarded.start(self.node)
+        else:
+            if self._starts:
+                now = replace(self.node, starts=self._starts, conditions=self.failpoints.conditions)
+                self._command = await self._guarded.command(now)
+            self._starts += 1
+            await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
 
     async def kill(self) -> None:
@@ -78,6 +97,7 @@ class Member:
 
     async def release(self) -> None:
         """Try to leave the node running, even after a run that ended before it could heal."""
+        self.failpoints.close()
         with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
             await self.resume()
             if self.process is None:

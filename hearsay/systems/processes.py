@@ -1,4 +1,4 @@
-"""Run a user's system, or reach it where it already runs, with a proxy on every link."""
+"""Run a system, or reach it where it already runs, with a proxy on every link."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
-from hearsay.system_under_test.conditions import Condition, Lossy
+from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
@@ -35,9 +35,10 @@ from hearsay.system_under_test.processes.ports import ReservedPort
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
-from hearsay.systems.faults.damage import Damaged
+from hearsay.systems.faults.clocks import NO_CLOCK_FAULTS, FakeClocks
 from hearsay.systems.faults.fake_time import who_is_deaf
 from hearsay.systems.faults.firewall import Firewall
+from hearsay.systems.faults.machines import Machines
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.operator import Operator
 from hearsay.systems.faults.syncs import LIBRARY
@@ -68,8 +69,8 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 
-class UserSystem(Proxied, Damaged, Operator):
-    """A user's system, with the means to inject faults into its nodes and links."""
+class UserSystem(Proxied, Machines, Operator):
+    """A running ``System``, with the means to inject faults into its nodes and links."""
 
     def __init__(
         self,
@@ -81,6 +82,7 @@ class UserSystem(Proxied, Damaged, Operator):
         contact: Contact = Contact.PINNED,
         workload: str = "",
         recorder: Path | None = None,
+        libfaketime: Path | None = None,
     ) -> None:
         """Reserve ports and make proxies, without starting anything.
 
@@ -93,10 +95,13 @@ class UserSystem(Proxied, Damaged, Operator):
             workload: The name of the run's workload, for the user's code.
             recorder: The path of the preloaded library that records syncs and simulates full disks;
                 ``None`` if no planned fault needs it.
+            libfaketime: The path of that library; ``None`` if no planned fault needs it.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
+        if system.smart_clients:
+            contact = Contact.PINNED  # They choose nodes by themselves.
         if contact is Contact.LEADER and not overrides(system, "leader"):
             raise BadInput(
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
@@ -106,15 +111,16 @@ class UserSystem(Proxied, Damaged, Operator):
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        self.guarded: Final = GuardedSystem(system)
+        self.guarded = GuardedSystem(system)
         self._directory = directory
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
-        self._hides_calls = "this fault hits single RPCs, but proxies cannot parse your protocol"
+        self._messages = system.messages
+        self._clocks = FakeClocks(libfaketime)
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
-        self._members: dict[NodeId, Member] = {}
+        self._members = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
         self._firewall = Firewall(self.guarded, lambda: self._direct)
@@ -132,6 +138,7 @@ class UserSystem(Proxied, Damaged, Operator):
             self._proxies = ProxyLayer(
                 self.nodes,
                 rng,
+                None if isinstance(system.messages, str) else system.messages,
                 services=self._services,
                 opener=Openers(self._first_processes),
                 has_lines=system.messages == "lines",
@@ -182,11 +189,6 @@ class UserSystem(Proxied, Damaged, Operator):
         for port in itertools.chain.from_iterable(each.values() for each in self._ports.values()):
             port.close()
 
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        if isinstance(condition, Lossy) and self.guarded.system.messages == "lines":
-            return None
-        return super().cannot_suffer(condition)
-
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         if self._firewall.handles(links, condition):
             await self._firewall.impose(links, condition)
@@ -211,10 +213,10 @@ class UserSystem(Proxied, Damaged, Operator):
         By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
         all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
-        del process
-        nodes: dict[str, Node] = {node: self._seen(node) for node in self.nodes}
+        nodes: dict[str, Node] = {node: self._seen(node, process) for node in self.nodes}
+        serving = nodes if self.guarded.system.smart_clients else self._serving
         return RoutedClient(
-            self.guarded, nodes, self._serving, self._choice(contact), self._unfinished[contact]
+            self.guarded, nodes, serving, self._choice(contact), self._unfinished[contact]
         )
 
     def _choice(self, contact: int) -> Callable[[], str]:
@@ -237,6 +239,10 @@ class UserSystem(Proxied, Damaged, Operator):
                 f"leader() returned {named!r}; the nodes are {', '.join(self.nodes)}"
             )
         return NodeId(named) if named in self.nodes else None
+
+    async def sources(self) -> dict[NodeId, NodeId]:
+        sources = await self.guarded.sources(self._direct)
+        return {NodeId(node): NodeId(source) for node, source in sources.items()}
 
     # --- processes -------------------------------------------------------------
 
@@ -282,13 +288,16 @@ class UserSystem(Proxied, Damaged, Operator):
             ProcessFailed: A node does not start.
             UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
         """
-        await all_of(map(self._start, nodes))
+        with self._clocks.starting(nodes, is_first=not self._is_set_up):
+            await all_of(map(self._start, nodes))
         if self._is_set_up and len(self.nodes) == 1:
             over = deadline_after(RECOVERY_MAX_S)
             while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
                 await pause(POLL_INTERVAL_S)
         if self._recorder is not None:
             await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
+        if self._clocks.library is not None:
+            await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
 
     async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
         """Raise ``UnsupportedFault`` if LD_PRELOAD failed to load ``library`` into any node.
@@ -356,37 +365,39 @@ class UserSystem(Proxied, Damaged, Operator):
 
     async def unreachable(self) -> str | None:
         try:
-            return await self._obstacle()
+            system = self.guarded.system
+            knows = overrides(system, "disconnected")
+            return await self._obstacle(system.disconnected if knows else system.unsettled)
         except UserCodeFailed as error:
             return str(error)
 
-    async def _obstacle(self) -> str | None:
-        """Return why the system has not settled yet, or ``None`` if it has.
+    async def _obstacle(self, question: Callable[..., object]) -> str | None:
+        """Return why a node is not ready, or else the answer to the system's ``question``.
 
         Raises:
-            UserCodeFailed: ``System.unsettled`` timed out or has a bug.
+            UserCodeFailed: The method timed out or has a bug.
         """
         for node in self.nodes:
             if (problem := await self._unready(node)) is not None:
                 return f"{node}: {problem}"
-        return await self.guarded.unsettled(self._direct)
+        return await self.guarded.reason(question, self._direct)
 
     async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         over = deadline_after(seconds)
         while True:
             untold: str | None = None
             try:
-                problem = await self._obstacle()
+                problem = await self._obstacle(self.guarded.system.unsettled)
             except UserCodeFailed as error:
                 problem = untold = str(error)
             self._require_no_early_death()
             self._report_alarms()
             if problem is None:
-                return True, "every node serves", ()
+                return True, await self.guarded.summary(self._direct), ()
             if over() or self.guarded.wrong is not None:
                 if untold is not None:  # The user's code failed, so the system is not to blame.
                     self.guarded.blame(untold)
-                return False, problem, ()
+                return False, problem, await self.guarded.waits(self._direct)
             await pause(POLL_INTERVAL_S)
 
     async def _await(
@@ -455,12 +466,16 @@ class UserSystem(Proxied, Damaged, Operator):
         """Return all nodes with the ports on which they listen, bypassing the proxies."""
         return tuple(self._members[node].node for node in self.nodes)
 
-    def _seen(self, node: NodeId) -> Node:
+    def _seen(self, node: NodeId, process: ProcessId) -> Node:
         """Return ``node`` as clients see it: with the host and ports of its proxies."""
         ports = {
             service: self._proxies.address(CLIENTS, node, service)[1] for service in self._services
         }
-        return replace(self._members[node].node, host=LOOPBACK, ports=ports)
+        peers: dict[str, str] = {
+            peer: self._route(CLIENTS, peer) for peer in self.nodes if peer != node
+        }
+        at = self._members[node].node
+        return replace(at, host=LOOPBACK, ports=ports, peers=peers, process=process)
 
     def _planned(self, node: NodeId) -> Node:
         """Build the user's ``Node`` object for this node ID, with the ports reserved for it."""
@@ -493,26 +508,25 @@ class UserSystem(Proxied, Damaged, Operator):
         """Ask the user's ``System`` how to run or reach a node; store that as a ``Member``."""
         node = self._planned(name)
         node.directory.mkdir(parents=True)
-        process = None
         if overrides(self.guarded.system, "command"):
             if node.user is not None:
                 _hand_over(node.directory, node.user)
-            process = self._process(node, await self.guarded.command(node))
+            command = await self.guarded.command(node)  # The files that it makes count as synced.
+            self._members[name] = Member(self.guarded, node, self._process(node), command)
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"
             node = replace(node, host=host, ports={self._services[0]: port}, prefix=prefix)
-        self._members[name] = Member(self.guarded, node, process)
+            self._members[name] = Member(self.guarded, node)
         # The proxies lead to these ports even while the node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
         for service, port in node.ports.items():
             self._proxies.retarget(name, node.host, port, service)
 
-    def _process(self, node: Node, command: list[str]) -> ChildProcess:
+    def _process(self, node: Node) -> ChildProcess:
         options = {
             "listens": f"{node.host}:{node.port()}",
             "directory": str(node.directory),
-            "command": msgspec.json.encode(command).decode(),
             "environment": msgspec.json.encode(self._environment(node)).decode(),
             **({} if node.user is None else {"user": node.user}),
         }
@@ -521,7 +535,10 @@ class UserSystem(Proxied, Damaged, Operator):
 
     def _environment(self, node: Node) -> Mapping[str, str]:
         """Return the environment variables that a node gets in addition to the inherited ones."""
-        return self._preloading(NodeId(node.name), node.directory)
+        where = NodeId(node.name), node.directory
+        disk, clock = self._preloading(*where), self._clocks.environment(*where)
+        libraries = ":".join(each["LD_PRELOAD"] for each in (disk, clock) if each)
+        return {**disk, **clock, "LD_PRELOAD": libraries} if libraries else {}
 
     def _first_processes(self) -> Mapping[str, int]:
         """Map each running node that Hearsay started to the ID of its top-level process."""

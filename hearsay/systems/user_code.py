@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import inspect
 import logging
 import queue
 import threading
@@ -15,9 +16,9 @@ import traceback
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
-from hearsay.mistakes import Raised, blocked_at, raised_by
+from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
 from hearsay.wall_clock import pause
 
 Answer = TypeVar("Answer")
@@ -27,6 +28,22 @@ BLOCKED_MAX_S: Final = 5.0
 
 BEAT_INTERVAL_S: Final = 0.5
 ENDING_MAX_S: Final = 1.0
+
+
+async def run_here(function: Callable[..., Any], *arguments: object) -> Any:
+    """Call ``function``, async or plain, in the running event loop, and return its answer.
+
+    Raises:
+        Raised: The function raised any exception.  But if it is Hearsay's own, only errors of the
+            network count as the system's; the others pass unchanged.
+    """
+    try:
+        answer = function(*arguments)
+        return await answer if inspect.isawaitable(answer) else answer
+    except (Exception, SystemExit) as error:
+        if is_ours(error, function) and not isinstance(error, ConnectionError):
+            raise
+        raise raised_by(error, function) from error
 
 
 class UserThread:

@@ -55,13 +55,8 @@ class ChildProcess:
         arguments: Sequence[str],
         log: Path,
         on_death: Callable[[Death], None],
-        *,
-        obeys: bool = False,
     ) -> None:
-        """Prepare the process without starting it.
-
-        If ``obeys`` is true, the process accepts commands on its standard input (see ``tell``).
-        """
+        """Prepare the process without starting it."""
         self.name: Final = name
         self._command = (sys.executable, "-P", "-m", module, *arguments)
         self._log = log
@@ -71,10 +66,6 @@ class ChildProcess:
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
         self._asked_to_end = False
-        self._obeys = obeys
-        self._hearing: asyncio.Task[None] | None = None
-        self._request_count = 0
-        self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
 
@@ -117,7 +108,7 @@ class ChildProcess:
                 *more,
                 "--parent",
                 str(os.getpid()),
-                stdin=asyncio.subprocess.PIPE if self._obeys else asyncio.subprocess.DEVNULL,
+                stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,
                 start_new_session=True,
@@ -140,33 +131,8 @@ class ChildProcess:
                 await self.kill()
         if not self.running:
             raise self._failed("exited right after it became ready")
-        if self._obeys:
-            self._hearing = in_background(self._hear(process))
         self._asked_to_end = False
         return said
-
-    async def tell(self, command: object) -> dict[str, Any]:
-        """Send ``command`` to the process; return its answer once it has executed the command.
-
-        If the process is paused, return an empty dictionary immediately. The process executes the
-        command first thing when it resumes.
-
-        Raises:
-            ProcessFailed: It is not running, or ended before it answered.
-        """
-        assert self._obeys, self.name
-        if self._process is None or not self.running:
-            raise ProcessFailed(f"{self.name} is not running")
-        assert self._process.stdin is not None
-        self._request_count += 1
-        number = self._request_count
-        line = msgspec.json.encode({"number": number, "command": command}) + b"\n"
-        answer: asyncio.Future[dict[str, Any]] = asyncio.get_running_loop().create_future()
-        self._answers[number] = answer
-        self._process.stdin.write(line)
-        if self.paused:
-            return {}
-        return await answer
 
     def may_end(self, *, may: bool = True) -> None:
         """Expect the process to end by itself, so that its end is not reported as a death.
@@ -250,21 +216,8 @@ class ChildProcess:
         said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
         return said
 
-    async def _hear(self, process: asyncio.subprocess.Process) -> None:
-        """Hand the process's answers to the callers of ``tell`` that wait for them."""
-        assert process.stdout is not None
-        while line := await process.stdout.readline():
-            said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
-            answer = self._answers.pop(said["done"], None)  # The process may have ended meanwhile.
-            if answer is not None and not answer.done():  # The caller may have been cancelled.
-                answer.set_result(said)
-
     async def _watch_end(self, process: asyncio.subprocess.Process) -> None:
         status = await process.wait()
-        for answer in self._answers.values():
-            if not answer.done():
-                answer.set_exception(ProcessFailed(f"{self.name} {describe(status)}"))
-        self._answers.clear()
         if not self._asked_to_end:
             self._on_death(Death(self.name, status, self._last_log_lines()))
 

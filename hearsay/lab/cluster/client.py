@@ -6,7 +6,6 @@ from hearsay.histories.call import Call, Outcome
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
-from hearsay.workloads.base import Workload
 
 
 class SessionClient:
@@ -16,18 +15,17 @@ class SessionClient:
     asks for a level weaker than linearizable.
     """
 
-    def __init__(self, session: GrpcClient, workload: Workload, reads: Consistency) -> None:
+    def __init__(self, session: GrpcClient, workload: str, reads: Consistency) -> None:
         self._session = session
         self._workload = workload
         self._reads = reads
-
-    @property
-    def asked(self) -> str:
-        return self._session.asked or ""
+        self.asked = ""
 
     async def call(self, call: Call) -> Outcome:
-        request = request_of(call, self._workload.name, self._reads)
-        return outcome_of(call, await self._session.call(request))
+        request = request_of(call, self._workload, self._reads)
+        ending = await self._session.call(request)
+        self.asked = self._session.asked or ""
+        return outcome_of(call, ending)
 
     async def close(self) -> None:
         await self._session.close()

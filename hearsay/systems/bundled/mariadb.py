@@ -95,7 +95,8 @@ class MariaDB(System):
         data, schema = node.directory / "data", node.directory / "schema.sql"
         schema.write_text(SCHEMA)
         install = find_program("mariadb-install-db", package="mariadb-server")
-        node.run(install, "--no-defaults", f"--datadir={data}", "--skip-test-db")
+        if not node.starts:
+            node.run(install, "--no-defaults", f"--datadir={data}", "--skip-test-db")
         return [
             *(find_program("mariadbd", package="mariadb-server"), "--no-defaults"),
             *(f"--datadir={data}", f"--init-file={schema}"),

@@ -116,7 +116,8 @@ class Postgres(System):
         server += ["-c", "deadlock_timeout=50ms"]  # Abort a deadlock before its clients time out.
         if node.name == next(iter(node.members)):
             initdb = find_program("initdb", package="postgresql")
-            node.run(initdb, "-D", data, "-Upostgres", "-Atrust", "-EUTF8", "--no-locale", "-N")
+            if not node.starts:
+                node.run(initdb, "-D", data, "-Upostgres", "-Atrust", "-EUTF8", "--no-locale", "-N")
             return server
         copy = find_program("pg_basebackup", package="postgresql")
         primary = f"postgresql://postgres@{self.primary_of(node)}"

@@ -93,6 +93,9 @@ class RedisWithSentinel(System):
 
     def command(self, node: Node) -> list[str]:
         server = find_program("redis-server", package="redis-server")
+        both = ["sh", "-c", f"{server} sentinel.conf --sentinel & exec {server} redis.conf"]
+        if node.starts:  # Both servers keep what they have learned in their configuration files.
+            return both
         first = next(iter(node.members))
         master, *replicas = (node.address_of(m, "redis").replace(":", " ") for m in node.members)
         _, port = node.address_of(node.name, "redis").split(":")
@@ -115,7 +118,7 @@ class RedisWithSentinel(System):
             "sentinel down-after-milliseconds hearsay 1000",
             "sentinel failover-timeout hearsay 5000",
         )
-        return ["sh", "-c", f"{server} sentinel.conf --sentinel & exec {server} redis.conf"]
+        return both
 
     def connect(self, node: Node) -> Client:
         return Client(node)

@@ -144,9 +144,10 @@ class Operator:
 
     def _has_departed(self, node: str) -> bool:
         """Return whether the exit of ``node`` is due to its removal, and so is no crash."""
-        if node in self._removed:
-            self._departed.add(node)
-        return node in self._removed
+        if node not in self._removed or self.guarded.system.outlives_removal:
+            return False
+        self._departed.add(node)
+        return True
 
     async def transfer(self, target: NodeId) -> Evidence:
         method = self.guarded.system.transfer_leadership
@@ -163,6 +164,8 @@ class Operator:
             answer = await self._call(method, method, *self._arguments(method, node))
         except Missed as miss:
             return Evidence(str(miss), effect=False)
+        if isinstance(answer, Evidence):
+            return answer
         return Evidence(answer if answer and isinstance(answer, str) else success, effect=True)
 
     # --- running the methods ---------------------------------------------------

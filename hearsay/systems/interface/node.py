@@ -8,7 +8,10 @@ import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+if TYPE_CHECKING:
+    from hearsay.system_under_test.machine import MachineCondition
 
 Value = TypeVar("Value")
 
@@ -27,13 +30,17 @@ class Node:
         members: Maps the name of every node, this one included, to its addresses by port name; see
             ``address_of``.
         peers: An address for each other node ("127.0.0.1:4711"), by its name.  Only this node may
-            use these addresses.  If nodes pass addresses on to each other, use ``address_of``.
+            use these addresses, or in ``System.connect`` only clients.  If nodes pass addresses on
+            to each other, use ``address_of``.
         directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
         prefix: The prefix of every key in this run if your system is already running
             (``System.address``); otherwise "".
         workload: The name of the run's workload: "register".
+        starts: In ``System.command``, how often the node has been started before; 0 at first.
+        process: In ``System.connect``, the number of the process that needs the client.
+        conditions: In ``System.command``, those of ``System.failpoints`` that hold from the start.
     """
 
     name: str
@@ -45,6 +52,9 @@ class Node:
     user: str | None = None
     prefix: str = ""
     workload: str = ""
+    starts: int = 0
+    process: int | None = None
+    conditions: tuple[MachineCondition, ...] = ()
 
     def port(self, name: str | None = None) -> int:
         """Return the number of one of the node's ports.

@@ -107,15 +107,16 @@ class System(abc.ABC):
             (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
+        grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
+            client gives up by itself at that limit, so that its own error gets into the history.
         messages: How proxies can tell single messages apart.  With "lines", each message between
             nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
             "grpc" (without TLS), ``lossy`` and all faults of single RPCs work.  If a gRPC stream
             carries many calls, give its parser, a ``Multiplexed``, instead.
-        smart_clients: True if a client reaches all nodes (``node.peers``), and chooses among them,
-            retries and times out by itself.  Each process then keeps one client, which is called
-            even while its node is down, and has a second more than ``--timeout`` to say what
-            happened.  After each call, set its attribute ``asked`` to the name of the node that
-            got the call.
+        smart_clients: True if a client reaches all nodes (``node.peers``) and chooses among them,
+            as one that follows redirects does.  Each process then keeps one client, which is called
+            even while its node is down.  After each call, set the client's attribute ``asked`` to
+            the name of the node that got the call.
         never_blocks: True if no method of the system or of its clients ever blocks.  They then run
             in Hearsay's own event loop, which saves two changes of thread for each call.  One that
             blocks all the same stops the proxies, too.
@@ -124,6 +125,8 @@ class System(abc.ABC):
             "crash".  They replace Hearsay's own means, which rely on LD_PRELOAD and cover less.
         interleaves_transactions: False if transactions are executed one at a time.  Otherwise
             clients send them in bursts, to make them conflict.
+        outlives_removal: True if a node's process goes on after ``remove_node``, so that its exit
+            is a crash then, too.
         inspector: The name of your ``Inspector``, which checks and explains a run by the files of
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
         workloads: The workloads that your client understands: names of stock ones, and your own
@@ -143,6 +146,7 @@ class System(abc.ABC):
     failpoints: Sequence[str] = ()
     grace_ms: int = 0
     interleaves_transactions: bool = True
+    outlives_removal: bool = False
     inspector: str = ""
     workloads: Sequence[str | Workload] = ()
     default_nodes: int | None = None
@@ -170,9 +174,9 @@ class System(abc.ABC):
     def command(self, node: Node) -> Sequence[str] | Awaitable[Sequence[str]]:
         """Return the program that runs ``node``, and its arguments.
 
-        This method is called once for each node, so it may also prepare the node's directory
-        (``node.run`` helps). The program is started in that directory, is restarted after each
-        kill, and must stay in the foreground. Its output goes to ``server.log`` in its directory.
+        This method is called before every start.  At the first, when ``node.starts`` is 0, it may
+        also prepare the node's directory (``node.run`` helps).  The program is started in that
+        directory, and must stay in the foreground.  Its output goes to ``server.log`` there.
 
         Hearsay kills it with SIGKILL, pauses it with SIGSTOP, and ends it with the run.  The same
         happens to every process that it has started, in any session, but not to a service or
@@ -241,9 +245,9 @@ class System(abc.ABC):
         """Return a text such as "n0 does not hear n1", or ``None`` if all nodes are in touch.
 
         After all faults are healed, Hearsay waits for ``None`` before it expects calls to succeed.
-        By default it asks ``unsettled``.
+        Unless you override this, it asks ``unsettled``.
         """
-        return self.unsettled(nodes)
+        raise NotImplementedError
 
     def waits(self, nodes: Sequence[Node]) -> Sequence[Wait] | Awaitable[Sequence[Wait]]:
         """Say which node waits for which, for the diagnosis of a system that did not settle."""
@@ -251,7 +255,7 @@ class System(abc.ABC):
         return ()
 
     def summary(self, nodes: Sequence[Node]) -> str | Awaitable[str]:
-        """Describe the system once it has settled, for the report: "n0 leads term 3"."""
+        """Describe the system right after ``unsettled`` gave ``None``: "n0 leads term 3"."""
         del nodes
         return "every node serves"
 
@@ -331,6 +335,9 @@ class System(abc.ABC):
 
         Override ``remove_node`` and ``add_node`` to get ``--faults membership``.  Errors mean what
         they mean in a method with ``@fault``.  The node's process may exit while it is out.
+
+        This method, ``add_node`` and ``transfer_leadership`` may return an ``Evidence`` that says
+        what they did, or why they did nothing.
         """
         raise NotImplementedError
 

@@ -56,11 +56,10 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
-    faults = None if arguments.faults is None else NodeSideFaults(arguments.faults)
+    faults = None if arguments.faults is None else NodeSideFaults(arguments.data, arguments.faults)
     server = NodeServer(
         configuration, node, directory, rng, mutant, rebuild=arguments.rebuild, faults=faults
     )
-    listening = None if faults is None else asyncio.create_task(faults.listen())
 
     def stop() -> None:
         log.info("received a signal to stop")
@@ -70,7 +69,8 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     try:
         port, incarnation = await server.start()
         metrics = {} if server.metrics_address is None else {"metrics": server.metrics_address}
-        say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation, **metrics)
+        if not arguments.quiet:
+            say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation, **metrics)
         code = await server.wait()
     except LiveError as error:
         # The error is also printed on stderr, but operators' tools read this log.
@@ -78,8 +78,6 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
         log.critical("cannot run: %s", error, extra={"fields": {"node": node, "kind": kind}})
         raise
     finally:
-        if listening is not None:
-            listening.cancel()
         await server.close()
         directory.close()
     log.info("stopped", extra={"fields": {"exit_code": code}})
@@ -105,8 +103,9 @@ def _parser() -> argparse.ArgumentParser:
         "--faults",
         type=conditions_of,
         metavar="JSON",
-        help="for tests: initial clock and disk faults; send later changes to standard input",
+        help="for tests: initial clock and disk faults; the parent process may send later ones",
     )
+    parser.add_argument("--quiet", action="store_true", help="print nothing when the node is ready")
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)
     return parser
 

@@ -5,8 +5,12 @@ All tests share one cluster, because its nodes take long to start. Each leaves i
 
 from __future__ import annotations
 
+import asyncio
 import random
+import subprocess
+import sys
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -14,7 +18,7 @@ import pytest_asyncio
 
 from hearsay.histories.call import Write
 from hearsay.histories.op import ProcessId
-from hearsay.lab.cluster.system import LiveSystem
+from hearsay.lab.cluster.system import GossipRaft
 from hearsay.nemesis.fault import (
     BumpClock,
     CrashAt,
@@ -41,26 +45,36 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.inject import check_supported, heal_all, inject, undo
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.control import Moment, Reconfigurable
+from hearsay.system_under_test.control import Moment
+from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Lift, tell
+from hearsay.system_under_test.machine import Full, SlowToSync
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
+from hearsay.systems.processes import UserSystem
 from hearsay.wall_clock import RunClock, deadline_after, pause
-from hearsay.workloads.catalogue import workload
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
 
 SETTLED_S = 60.0
 
+STRANGER = """
+import asyncio, pathlib, sys
+from hearsay.system_under_test.failpoints import PowerLoss
+from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Impose, tell
+asyncio.run(tell(pathlib.Path(sys.argv[1]), Impose(PowerLoss(torn=False))))
+"""
+
 
 class Watched:
     """A live cluster, and what its nodes have logged."""
 
-    def __init__(self, system: LiveSystem, directory: Path) -> None:
+    def __init__(self, raft: GossipRaft, system: UserSystem, directory: Path) -> None:
+        self.statuses = raft.control.statuses
         self.system = system
         self.deaths: list[str] = []
         system.on_death = lambda node, status, lines: self.deaths.append(
             "\n".join((node, status, *lines))
         )
-        self._directory = directory
+        self.directory = directory
         self._writes = 0
 
     async def settle(self) -> None:
@@ -68,7 +82,7 @@ class Watched:
         settled, *how = await self.system.settle(SETTLED_S)
         assert settled, how
         over = deadline_after(SETTLED_S)
-        while any(r.recovering for s in (await self.system.statuses()).values() for r in s.records):
+        while any(r.recovering for s in (await self.statuses()).values() for r in s.records):
             assert not over(), "somebody never recovers"
             await self.write()
 
@@ -82,7 +96,7 @@ class Watched:
             await client.close()
 
     def log(self, node: NodeId) -> str:
-        return (self._directory / node / "server.log").read_text()
+        return (self.directory / node / "server.log").read_text()
 
     async def says(self, node: NodeId, text: str, times: int = 1) -> None:
         """Keep making writes until ``node`` has logged ``text`` as often as ``times`` says."""
@@ -91,21 +105,24 @@ class Watched:
             assert not over(), f"{node} never says {text!r}:\n{self.log(node)}"
             await self.write()
 
+    async def clock_off_ns(self, node: NodeId) -> int:
+        return (await tell(self.directory / node, Lift(Full()))).clock_off_ns
+
     async def answers(self, node: NodeId) -> bool:
-        return node in await self.system.statuses()
+        return node in await self.statuses()
 
     async def has_all_voters(self) -> bool:
         """Return whether every node counts all nodes among the voters."""
-        statuses = await self.system.statuses()
+        statuses = await self.statuses()
         return all(set(s.membership.voters) == set(self.system.nodes) for s in statuses.values())
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
     nodes = tmp_path_factory.mktemp("run") / "nodes"
-    options = RunOptions(nodes=3, seed=1)
-    async with LiveSystem(options, workload("register"), nodes, random.Random(1)) as system:
-        cluster = Watched(system, nodes)
+    raft = GossipRaft().for_run(RunOptions(nodes=3, seed=1))
+    async with UserSystem(raft, 3, nodes, random.Random(1), workload="register") as system:
+        cluster = Watched(raft, system, nodes)
         await cluster.settle()
         for _ in range(5):
             await cluster.write()
@@ -164,12 +181,33 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
 
 async def test_a_crash_right_before_it_is_cancelled_is_no_death(cluster: Watched) -> None:
     node = NodeId("n1")
-    process = cluster.system._processes.nodes[node]
-    await process.crash_at(Moment.SEND, 1)
-    while process.running:  # Poll, to notice the exit before it is reported as a death.
-        await pause(0)
-    assert await process.let_live()
-    await cluster.system.start(node)
+    await cluster.system.crash_at(node, Moment.SEND, 1)
+    # The node is dead when it stops answering, but its exit may not have been noticed yet.
+    with suppress(ConnectionError):
+        while True:
+            await cluster.clock_off_ns(node)
+    assert await cluster.system.let_live(node)
+
+
+async def test_a_node_obeys_no_process_but_its_parent(cluster: Watched) -> None:
+    stranger = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", STRANGER, str(cluster.directory / "n0"), stderr=subprocess.PIPE
+    )
+    assert b"commands.py" in (await stranger.communicate())[1]
+    assert await cluster.answers(NodeId("n0"))
+
+
+async def test_a_disk_fault_gets_no_credit_for_what_an_earlier_one_did(cluster: Watched) -> None:
+    system, node = cluster.system, NodeId("n1")
+    slow = SlowToSync(Nanos(1))
+    await system.impose_on_disk(node, slow)
+    await system.kill(node)
+    await system.start(node)  # It syncs as it starts.
+    assert await cluster.answers(node)
+    assert (await system.lift_from_disk(node, slow)).effect
+    await cluster.settle()
+    await system.impose_on_disk(node, slow)
+    assert (await system.lift_from_disk(node, slow)).effect is False
 
 
 async def test_a_paused_process_can_be_told_something_and_obeys_when_it_goes_on(
@@ -182,37 +220,37 @@ async def test_a_paused_process_can_be_told_something_and_obeys_when_it_goes_on(
     await undo(drifting, system)
     await undo(paused, system)
     await cluster.settle()
-    assert await system.clock_off_ns(NodeId("n1")) < 5 * SECOND
+    assert await cluster.clock_off_ns(NodeId("n1")) < 5 * SECOND
 
 
 async def test_clocks_are_wrong_as_told_also_after_a_new_start_and_go_on(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(1)
     node = NodeId("n2")  # No other test sets its clock.
     target = Named((node,))
-    assert await system.clock_off_ns(node) == 0
+    assert await cluster.clock_off_ns(node) == 0
     bumped = await inject(BumpClock(target, 3 * SECOND), system, rng)
     assert bumped.detail == "set forward by 3000 ms; its clock is off by +3,000 ms"
     assert bumped.effect
     killed = await inject(Kill(target), system, rng, [bumped])
     await undo(killed, system)
-    assert await system.clock_off_ns(node) == 3 * SECOND
+    assert await cluster.clock_off_ns(node) == 3 * SECOND
     await undo(bumped, system)
-    assert await system.clock_off_ns(node) == 3 * SECOND
+    assert await cluster.clock_off_ns(node) == 3 * SECOND
     skewed = await inject(SkewClock(target, 10 * SECOND), system, rng)
-    assert await system.clock_off_ns(node) == 13 * SECOND
+    assert await cluster.clock_off_ns(node) == 13 * SECOND
     await undo(skewed, system)
     # After the undo, the clock stands still until the skew is gone.
-    assert await system.clock_off_ns(node) < 13 * SECOND
+    assert await cluster.clock_off_ns(node) < 13 * SECOND
     await heal_all(system)
     await inject(DriftClock(target, 1_000_000), system, rng)
-    before = await system.clock_off_ns(node)
+    before = await cluster.clock_off_ns(node)
     await pause(0.1)
-    assert await system.clock_off_ns(node) > before
+    assert await cluster.clock_off_ns(node) > before
     await heal_all(system)
-    off = await system.clock_off_ns(node)
-    assert off == await system.clock_off_ns(node)
+    off = await cluster.clock_off_ns(node)
+    assert off == await cluster.clock_off_ns(node)
     strobing = await inject(StrobeClock(target, Nanos(60 * SECOND), Nanos(MS)), system, rng)
-    seen = [await system.clock_off_ns(node) for _ in range(100)]
+    seen = [await cluster.clock_off_ns(node) for _ in range(100)]
     assert len(set(seen)) > 2
     await undo(strobing, system)
 
@@ -251,22 +289,19 @@ async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: W
 async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
     injected = await inject(fault, cluster.system, random.Random(1))
     assert "of the other voters would still have all data" in injected.detail
-    assert 1 <= len(await cluster.system.statuses()) <= 2
+    assert 1 <= len(await cluster.statuses()) <= 2
 
 
 async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) -> None:
     system = cluster.system
-    assert isinstance(system, Reconfigurable)
     leader = await system.leader()
     follower = next(node for node in system.nodes if node != leader)
-    assert (await system.add(follower)).words == f"{follower} is already a member"
     assert (await system.remove(follower)).words == f"{follower} was removed"
     assert (await system.transfer(follower)).words == f"{follower} is not a voter"
-    assert (await system.add(follower)).words == f"{follower} was added"
+    assert await system.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
     assert (await system.transfer(follower)).words == "leadership was handed over"
     assert await system.leader() == follower
-    assert (await system.remove(NodeId("n9"))).words == "n9 is not a member"
 
 
 async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched) -> None:

@@ -295,7 +295,7 @@ async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
     no = raising(FromLibrary("no leader"))
     async with guarded(StandIn(leader=no, unsettled=no, ready=no)) as system:
         assert await system.leader([]) is None
-        assert await system.unsettled([]) == "FromLibrary: no leader"
+        assert await system.reason(system.system.unsettled, []) == "FromLibrary: no leader"
         assert await system.unready(NODE) == "FromLibrary: no leader"
         assert system.wrong is None
     async with guarded(StandIn(ready=lambda: None)) as system:
@@ -319,7 +319,7 @@ async def test_questions_about_a_system_have_an_end_and_blame_only_mistakes(
                 assert await system.leader([]) is None
             else:
                 with pytest.raises(UserCodeFailed, match="unsettled"):
-                    await system.unsettled([])
+                    await system.reason(system.system.unsettled, [])
             assert (system.wrong is not None) == is_wrong
 
 
@@ -327,7 +327,7 @@ async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_fro
     refused = raising(ConnectionRefusedError("n1 is down"))
     async with guarded(StandIn(leader=refused, unsettled=refused)) as system:
         assert await system.leader([]) is None
-        assert "n1 is down" in (await system.unsettled([]) or "")
+        assert "n1 is down" in (await system.reason(system.system.unsettled, []) or "")
         assert system.wrong is None
 
 

@@ -25,7 +25,7 @@ AB = Link("a", "b")
 class System(Proxied):
     def __init__(self, layer: ProxyLayer) -> None:
         self._proxies = layer
-        self._hides_calls = None
+        self._messages = None
 
 
 async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:

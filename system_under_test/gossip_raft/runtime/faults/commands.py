@@ -1,135 +1,148 @@
 """Commands that inject faults into a running node; only its parent process can send them.
 
-A node started with ``--faults`` reads the commands from its standard input, so there is no port or
-file that anybody else could use. Without ``--faults`` it reads nothing. Each line is a
-``NumberedCommand``; once the command has taken effect, the node prints a ``Done`` on standard
-output.
+A node started with ``--faults`` listens on an abstract Unix socket, and hangs up on every process
+but its parent.  Without ``--faults`` there is no socket.  A connection carries one ``Command`` and,
+once that has taken effect, one ``Done``.
 """
 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
-import sys
+import os
+import socket
+import struct
 from collections.abc import Iterable
-from typing import Final, TypeAlias, assert_never
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypeAlias
 
 import msgspec
 from msgspec import Struct
 
-from hearsay.system_under_test.control import Moment
+from hearsay.system_under_test.failpoints import CrashPoint, Failpoint, PowerLoss, SteadyClock
 from hearsay.system_under_test.gossip_raft.runtime.clock import FaultyClock
 from hearsay.system_under_test.gossip_raft.runtime.faults.failpoints import Failpoints
 from hearsay.system_under_test.gossip_raft.runtime.faults.faulty_files import FaultyFiles
-from hearsay.system_under_test.machine import (
-    CLOCK_CONDITIONS,
-    MachineCondition,
-)
+from hearsay.system_under_test.machine import CLOCK_CONDITIONS, DiskCondition, MachineCondition
 
 log = logging.getLogger(__name__)
 
+_BYTES_MAX: Final = 4096
+_CREDENTIALS: Final = struct.Struct("3i")
+
 
 class Impose(Struct, frozen=True, tag_field="do", tag="impose"):
-    condition: MachineCondition
+    failpoint: Failpoint
 
 
 class Lift(Struct, frozen=True, tag_field="do", tag="lift"):
-    condition: MachineCondition
+    """Undo one ``Impose``; nothing happens if ``failpoint`` does not hold."""
+
+    failpoint: Failpoint
 
 
-class HealClock(Struct, frozen=True, tag_field="do", tag="heal-clock"):
-    """Lift all conditions of the clock: it continues from the time it shows, at the right rate."""
-
-
-class LosePower(Struct, frozen=True, tag_field="do", tag="lose-power"):
-    torn: bool
-
-
-class CrashAt(Struct, frozen=True, tag_field="do", tag="crash-at"):
-    moment: Moment
-    count: int
-
-
-class LetLive(Struct, frozen=True, tag_field="do", tag="let-live"):
-    """A command that cancels ``CrashAt``."""
-
-
-class Look(Struct, frozen=True, tag_field="do", tag="look"):
-    """A command that changes nothing: it only makes the node send its usual answer, ``Done``."""
-
-
-Command: TypeAlias = Impose | Lift | HealClock | LosePower | CrashAt | LetLive | Look
-
-
-class NumberedCommand(Struct, frozen=True):
-    number: int
-    command: Command
+Command: TypeAlias = Impose | Lift
 
 
 class Done(Struct, frozen=True):
-    """A node's answer to a command; ``done`` is that command's sequence number.
+    """A node's answer to a command.
 
     Attributes:
         clock_off_ns: The offset of the node's clock from the true time; positive means ahead.
-        hindered: The number of file operations slowed or failed by our faults since the start.
+        hindered: If a condition of the disk was lifted, the number of file operations that were
+            slowed or failed while it held; otherwise 0.
     """
 
-    done: int
     clock_off_ns: int
     hindered: int
 
 
-class NodeSideFaults:
-    """A node's faulty clock, files and crash points, controlled by commands on standard input."""
+async def tell(directory: Path, command: Command) -> Done:
+    """Send ``command`` to the node whose data are in ``directory``, and wait for its answer.
 
-    def __init__(self, conditions: Iterable[MachineCondition]) -> None:
-        """Create the clock, files and failpoints; ``conditions`` are active from the start."""
+    Nothing is awaited before it is sent, so a paused node finds commands in the order of the calls.
+
+    Raises:
+        ConnectionError: The node is not running, or ended before it answered.
+    """
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as connection:
+        connection.setblocking(False)
+        connection.connect(_address(directory))
+        connection.send(msgspec.json.encode(command))
+        answer = await asyncio.get_running_loop().sock_recv(connection, _BYTES_MAX)
+    if not answer:
+        raise ConnectionError("the node ended before it answered")
+    return msgspec.json.decode(answer, type=Done)
+
+
+class NodeSideFaults:
+    """A node's faulty clock, files and crash points, which obey the commands of ``tell``."""
+
+    def __init__(self, directory: Path, conditions: Iterable[MachineCondition]) -> None:
+        """Listen for commands in the running event loop; ``conditions`` hold from the start."""
         self.clock: Final = FaultyClock()
         self.files: Final = FaultyFiles()
         self.failpoints: Final = Failpoints()
+        self._hindered_before: dict[DiskCondition, int] = {}
         for condition in conditions:
-            self._obey(Impose(condition))
+            self._impose(condition)
+        self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._listener.bind(_address(directory))
+        self._listener.listen()
+        asyncio.get_running_loop().add_reader(self._listener, self._obey)
 
-    async def listen(self) -> None:
-        """Obey commands until standard input ends."""
-        lines = asyncio.StreamReader()
-        loop = asyncio.get_running_loop()
-        await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
-        decoder = msgspec.json.Decoder(NumberedCommand)
-        while line := await lines.readline():
-            order = decoder.decode(line)
-            log.warning(
-                "received a fault command", extra={"fields": msgspec.to_builtins(order.command)}
-            )
-            self._obey(order.command)
-            done = Done(order.number, self.clock.off_ns, self.files.hindered)
-            sys.stdout.write(msgspec.json.encode(done).decode() + "\n")
-            sys.stdout.flush()
+    def _obey(self) -> None:
+        # This blocks on purpose: a command that was sent during a pause then takes effect in the
+        # first turn of the event loop, and the parent sends it as soon as it has connected.
+        connection, _ = self._listener.accept()
+        with connection, suppress(ConnectionError):
+            peer = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+            if _CREDENTIALS.unpack(peer)[0] != os.getppid():
+                return
+            command: Command = msgspec.json.Decoder(Command).decode(connection.recv(_BYTES_MAX))
+            log.warning("received a fault command", extra={"fields": msgspec.to_builtins(command)})
+            hindered = 0
+            if isinstance(command, Impose):
+                self._impose(command.failpoint)
+            else:
+                hindered = self._lift(command.failpoint)
+            connection.send(msgspec.json.encode(Done(self.clock.off_ns, hindered)))
 
-    def _obey(self, command: Command) -> None:
-        match command:
-            case Impose(condition=condition):
-                if isinstance(condition, CLOCK_CONDITIONS):
-                    self.clock.impose(condition)
-                else:
-                    self.files.impose(condition)
-            case Lift(condition=condition):
-                if isinstance(condition, CLOCK_CONDITIONS):
-                    self.clock.lift(condition)
-                else:
-                    self.files.lift(condition)
-            case HealClock():
+    def _impose(self, failpoint: Failpoint) -> None:
+        match failpoint:
+            case SteadyClock():
                 self.clock.heal()
-            case LosePower(torn=torn):
+            case PowerLoss(torn=torn):
                 self.files.lose_power(torn=torn)
-            case CrashAt(moment=moment, count=count):
+            case CrashPoint(moment=moment, count=count):
                 self.failpoints.arm(moment, count)
-            case LetLive():
-                self.failpoints.disarm()
-            case Look():
-                pass
+            case _ if isinstance(failpoint, CLOCK_CONDITIONS):
+                self.clock.impose(failpoint)
             case _:
-                assert_never(command)
+                self._hindered_before[failpoint] = self.files.hindered
+                self.files.impose(failpoint)
+
+    def _lift(self, failpoint: Failpoint) -> int:
+        """Undo ``failpoint``; return how many file operations were hindered while it held."""
+        match failpoint:
+            case SteadyClock() | PowerLoss():
+                pass
+            case CrashPoint():
+                self.failpoints.disarm()
+            case _ if isinstance(failpoint, CLOCK_CONDITIONS):
+                self.clock.lift(failpoint)
+            case _:
+                self.files.lift(failpoint)
+                now = self.files.hindered
+                return now - self._hindered_before.get(failpoint, now)
+        return 0
+
+
+def _address(directory: Path) -> str:
+    # Not a file in the directory: the path of a socket can have only 107 bytes.
+    return f"\0hearsay-{hashlib.sha256(bytes(directory.resolve())).hexdigest()}"
 
 
 def conditions_of(text: str) -> tuple[MachineCondition, ...]:

@@ -22,7 +22,6 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 from hearsay.system_under_test.gossip_raft.core.types import Cas, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.machine import SlowToSync
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.ports import ReservedPort
@@ -146,18 +145,6 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     wal.write_bytes(damaged)
     with pytest.raises(ProcessFailed, match=r"exit code 4\n(.*\n)*.*wal.log: offset 0: .*damaged"):
         await first.start()
-
-
-async def test_a_disk_fault_gets_no_credit_for_what_an_earlier_one_did(tmp_path: Path) -> None:
-    node, slow = lone(tmp_path, "127.0.0.1:0", suffers=True), SlowToSync(Nanos(1))
-    await node.impose(slow)
-    await node.start()
-    assert (await node.lift(slow)).effect
-    await node.pause()
-    await node.impose(slow)
-    node.resume()
-    assert (await node.lift(slow)).effect is None
-    await node.kill()
 
 
 async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:

@@ -1,0 +1,89 @@
+"""Observe and administer the nodes of a live cluster, directly and not through the proxies."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Mapping
+from typing import Final
+
+from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Administration,
+    GetStatus,
+    Message,
+    Results,
+    Status,
+)
+from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
+from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
+from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
+from hearsay.system_under_test.names import NodeId
+
+STATUS_TIMEOUT_S: Final = 0.5
+ADMINISTRATION_TIMEOUT_S: Final = 5.0
+
+
+class Control:
+    """The harness's own connections to the nodes, which listen at ``addresses``."""
+
+    def __init__(
+        self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None
+    ) -> None:
+        self._addresses = addresses
+        self._cluster = cluster
+        self._security = security
+        self._connections = {
+            node: Connections({node: address}, cluster, security)
+            for node, address in addresses.items()
+        }
+        self._requests = itertools.count(1)
+
+    async def statuses(self) -> dict[NodeId, Status]:
+        """Return the status of every node that answers."""
+        answers = await asyncio.gather(*map(self._status, self._addresses))
+        return {node: s for node, s in zip(self._addresses, answers, strict=True) if s is not None}
+
+    async def obstacle(self, node: NodeId, *, stays: bool) -> str | None:
+        """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
+
+        No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
+        its disk, and ``False`` if it would be removed from the cluster.
+        """
+        statuses = await self.statuses()
+        sound = [other for other, status in statuses.items() if not _recovers(other, status)]
+        memberships = [status.membership for status in statuses.values()]
+        return obstacle_to_loss(node, memberships, sound, stays=stays)
+
+    async def administer(self, request: Administration, success: str) -> Evidence:
+        """Send ``request`` to the leader; report the text ``success`` if it succeeds."""
+        async with Administrator(self._addresses, self._cluster, self._security) as administrator:
+            try:
+                answer = await administrator.ask(request, ADMINISTRATION_TIMEOUT_S)
+            except NotConnected as error:
+                return Evidence(str(error), effect=False)
+        if isinstance(answer, Results):
+            return Evidence(success, effect=True)
+        return Evidence(answer.reason, effect=False)
+
+    async def disconnect(self, *nodes: NodeId) -> None:
+        """Close the connections to ``nodes``; new ones are made when they are needed."""
+        for node in nodes:
+            await self._connections[node].close()
+
+    async def _status(self, node: NodeId) -> Status | None:
+        question = Message(
+            "harness", node, RequestId(next(self._requests)), Term(0), (), GetStatus()
+        )
+        try:
+            answer = await self._connections[node].ask(question, STATUS_TIMEOUT_S)
+        except (NotConnected, NoAnswer, CodecError):
+            return None
+        return answer.body if isinstance(answer.body, Status) else None
+
+
+def _recovers(node: NodeId, status: Status) -> bool:
+    return any(record.node == node and record.recovering for record in status.records)

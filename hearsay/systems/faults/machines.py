@@ -1,0 +1,118 @@
+"""Inject faults of clocks, disks and power: by a system's own means, or else by Hearsay's."""
+
+from __future__ import annotations
+
+from hearsay.system_under_test.control import (
+    Evidence,
+    Moment,
+)
+from hearsay.system_under_test.failpoints import CrashPoint, PowerLoss, SteadyClock
+from hearsay.system_under_test.machine import (
+    CLOCK_CONDITIONS,
+    ClockCondition,
+    DiskCondition,
+    Full,
+)
+from hearsay.system_under_test.names import NodeId
+from hearsay.systems.faults.clocks import FakeClocks
+from hearsay.systems.faults.damage import Damaged
+from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.interface.system import Damage, overrides
+from hearsay.systems.member import Member
+
+
+class Machines(Damaged):
+    """A base class for all faults of a node's machine; subclasses set the attributes below.
+
+    What ``System.failpoints`` and ``System.damage`` cover is left to the system.  The rest is done
+    from outside, by ``FakeClocks`` and ``Damaged``.
+    """
+
+    guarded: GuardedSystem
+    _members: dict[NodeId, Member]
+    _clocks: FakeClocks
+
+    def _injects(self, group: str) -> bool:
+        return group in self.guarded.system.failpoints
+
+    # --- clocks ----------------------------------------------------------------
+
+    async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        if self._injects("clock"):
+            return await self._members[node].failpoints.impose(condition)
+        return await self._clocks.impose_on_clock(node, condition)
+
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
+        if self._injects("clock"):
+            await self._members[node].failpoints.lift(condition)
+        else:
+            await self._clocks.lift_from_clock(node, condition)
+
+    async def heal_clock(self, node: NodeId) -> None:
+        if self._injects("clock"):
+            await self._members[node].failpoints.impose(SteadyClock())
+        else:
+            await self._clocks.heal_clock(node)
+
+    # --- disks -----------------------------------------------------------------
+
+    async def impose_on_disk(self, node: NodeId, condition: DiskCondition) -> None:
+        if self._injects("disk"):
+            await self._members[node].failpoints.impose(condition)
+        else:
+            assert isinstance(condition, Full), "the other conditions need failpoints"
+            await super().impose_on_disk(node, condition)
+
+    async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
+        if self._injects("disk"):
+            return await self._members[node].failpoints.lift(condition)
+        assert isinstance(condition, Full), "the other conditions need failpoints"
+        return await super().lift_from_disk(node, condition)
+
+    async def repair_disk(self, node: NodeId) -> None:
+        failpoints = self._members[node].failpoints
+        for condition in failpoints.conditions:
+            if not isinstance(condition, CLOCK_CONDITIONS):
+                await failpoints.lift(condition)
+        await super().repair_disk(node)
+
+    # --- crashes ---------------------------------------------------------------
+
+    async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
+        if not self._injects("power"):
+            return await super().lose_power(node, torn=torn)
+        did = await self._members[node].failpoints.impose(PowerLoss(torn))
+        await self.kill(node)
+        return Evidence(did.words, effect=did.effect is not False)
+
+    async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
+        await self._members[node].failpoints.impose(CrashPoint(moment, count))
+
+    async def let_live(self, node: NodeId) -> bool:
+        await self._members[node].failpoints.disarm()
+        return not self._runs(node)
+
+    # --- files -----------------------------------------------------------------
+
+    async def tear_log(self, node: NodeId) -> Evidence:
+        if overrides(self.guarded.system, "damage"):
+            return await self._damage(node, "tear")
+        return await super().tear_log(node)
+
+    async def flip_bit(self, node: NodeId) -> Evidence:
+        if overrides(self.guarded.system, "damage"):
+            return await self._damage(node, "flip-bit")
+        return await super().flip_bit(node)
+
+    async def lose_disk(self, node: NodeId) -> Evidence:
+        return await self._damage(node, "wipe")
+
+    async def _damage(self, node: NodeId, how: Damage) -> Evidence:
+        at = self._members[node].node
+        if how != "tear":  # An unfinished write destroys nothing that was promised.
+            nodes = [member.node for member in self._members.values()]
+            why = await self.guarded.reason(self.guarded.system.indispensable, at, nodes)
+            if why is not None:
+                return Evidence(why, effect=False)
+        await self.kill(node)
+        return await self.guarded.damage(at, how)
