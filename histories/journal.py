@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from io import BytesIO
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self, TypeVar
@@ -25,6 +26,7 @@ from hearsay.histories.misfit import misfit_of
 LINE_BYTES_MAX: Final = 16 * 2**20
 """Longer lines are refused, so that an untrusted file cannot fill the memory."""
 
+_BLOCK_BYTES: Final = 2**16
 _QUOTED_MAX: Final = 60
 
 
@@ -130,22 +132,26 @@ def read_journal(path: Path) -> Journal:
     events: list[Event] = []
     unused: list[str] = []
     torn: str | None = None
-    for number, line in _lines(path):
-        if not line.endswith(b"\n"):
-            torn = torn_line(number, line)
-            break
-        if number == 1:
-            _require_schema(line, file)
-        event, unknown = _decoded(_decode_event, line, file, number)
-        events.append(event)
-        unused += unknown
-        if (number == 1) != isinstance(events[-1], Opened):
-            raise MalformedHistory(
-                "the event 'opened' must be on the first line, and only there",
-                file=file,
-                line=number,
-                field="event",
-            )
+    for block in _blocks(path):
+        if events and (plain := _plain_events(block)):
+            events += plain
+            continue
+        for number, line in _lines(block, file, len(events) + 1):
+            if not line.endswith(b"\n"):
+                torn = torn_line(number, line)
+                break
+            if number == 1:
+                _require_schema(line, file)
+            event, unknown = _decoded(_decode_event, line, file, number)
+            events.append(event)
+            unused += unknown
+            if (number == 1) != isinstance(events[-1], Opened):
+                raise MalformedHistory(
+                    "the event 'opened' must be on the first line, and only there",
+                    file=file,
+                    line=number,
+                    field="event",
+                )
     return Journal(tuple(events), torn, file, tuple(unused))
 
 
@@ -179,13 +185,12 @@ def read_trace(path: Path) -> Trace:
     decoder: msgspec.json.Decoder[NodeEvent] = msgspec.json.Decoder(NodeEvent)
     file = str(path)
     events: list[NodeEvent] = []
-    torn: str | None = None
-    for number, line in _lines(path):
-        if not line.endswith(b"\n"):
-            torn = torn_line(number, line)
-            break
-        events.append(_decoded(decoder.decode, line, file, number))
-    return Trace(tuple(events), torn, file)
+    for block in _blocks(path):
+        for number, line in _lines(block, file, len(events) + 1):
+            if not line.endswith(b"\n"):
+                return Trace(tuple(events), torn_line(number, line), file)
+            events.append(_decoded(decoder.decode, line, file, number))
+    return Trace(tuple(events), None, file)
 
 
 def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:
@@ -222,20 +227,38 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
     return event, _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
 
 
-def _lines(path: Path) -> Iterator[tuple[int, bytes]]:
-    file = str(path)
+def _blocks(path: Path) -> Iterator[bytes]:
+    """Yield the file in blocks of whole lines; the last line may be torn or cut for its length."""
     try:
         with path.open("rb") as stream:
-            number = 0
-            while line := stream.readline(LINE_BYTES_MAX + 1):
-                number += 1
-                if len(line) > LINE_BYTES_MAX:
-                    raise MalformedHistory(
-                        f"the line is longer than {LINE_BYTES_MAX:,} bytes", file=file, line=number
-                    )
-                yield number, line
+            while block := stream.read(_BLOCK_BYTES) + stream.readline(LINE_BYTES_MAX + 1):
+                yield block
+                if not block.endswith(b"\n"):
+                    return  # If a run is still writing, what follows would be half a line.
     except OSError as error:
-        raise UnreadableHistory(file, error.strerror or str(error)) from error
+        raise UnreadableHistory(str(path), error.strerror or str(error)) from error
+
+
+def _lines(block: bytes, file: str, first: int) -> Iterator[tuple[int, bytes]]:
+    for number, line in enumerate(BytesIO(block), start=first):
+        if len(line) > LINE_BYTES_MAX:
+            raise MalformedHistory(
+                f"the line is longer than {LINE_BYTES_MAX:,} bytes", file=file, line=number
+            )
+        yield number, line
+
+
+def _plain_events(block: bytes) -> list[Event] | None:
+    """Return the events of ``block`` if it is spelled exactly as Hearsay would write them.
+
+    Nothing in it can then be wrong or unused, and reading it at once is much faster.
+    """
+    try:
+        events = _EVENTS.decode_lines(block)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return None
+    is_plain = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
+    return events if is_plain and Opened not in map(type, events) else None
 
 
 EventType = TypeVar("EventType")

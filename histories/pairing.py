@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Final, assert_never
 
-from hearsay.histories.call import Indeterminate, Ok, Outcome, answers_with
+from msgspec.structs import replace
+
+from hearsay.histories.call import Indeterminate, Ok, answers_with
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -77,19 +79,16 @@ def pair(
             the line.
     """
     pairing = _Pairing(file)
-    for line, event in zip(count(1) if lines is None else lines, events, strict=False):
-        pairing.take(event, line)
+    invoked, completed = pairing.invoked, pairing.completed
+    for pairing.line, event in zip(count(1) if lines is None else lines, events, strict=False):
+        # Nearly all events are of these two types, and ``match`` is slow.
+        if type(event) is Invoked:
+            invoked(event)
+        elif type(event) is Completed:
+            completed(event)
+        else:
+            pairing.take(event)
     return pairing.history()
-
-
-@dataclass(slots=True)
-class _Process:
-    """The state of one process: its latest operation (``op``), and whether that is still open."""
-
-    op: int
-    open: bool
-    free_from: Nanos
-    retired: bool = False
 
 
 @dataclass(slots=True)
@@ -98,21 +97,20 @@ class _Pairing:
 
     file: str | None
     line: int = 0
-    invocations: list[Invoked] = field(default_factory=list)
-    completions: dict[int, Completed] = field(default_factory=dict)
-    processes: dict[ProcessId, _Process] = field(default_factory=dict)
+    ops: list[Op] = field(default_factory=list)
+    """The operations so far; those in progress are ``UNFINISHED``."""
+    last_ops: dict[ProcessId, Op] = field(default_factory=dict)
     faults_began: dict[int, FaultBegan] = field(default_factory=dict)
     faults_ended: dict[int, FaultEnded] = field(default_factory=dict)
     latest: Nanos = _START
     last_reads_from: Nanos = _START
 
-    def take(self, event: Event, line: int) -> None:
-        self.line = line
+    def take(self, event: Event) -> None:
         match event:
             case Invoked():
-                self._invoked(event)
+                self.invoked(event)
             case Completed():
-                self._completed(event)
+                self.completed(event)
             case Opened():
                 self.last_reads_from = FOREVER
                 return
@@ -128,89 +126,76 @@ class _Pairing:
                 pass
             case _:
                 assert_never(event)
-        if event.time > self.latest:  # noqa: PLR1730  called for each event, and this is faster
-            self.latest = event.time
+        self.latest = max(self.latest, event.time)
 
     def history(self) -> History:
-        ops: list[Op] = []
-        for invoked in self.invocations:
-            completed = self.completions.get(invoked.op)
-            outcome: Outcome = UNFINISHED if completed is None else completed.outcome
-            certain = completed is not None and not isinstance(outcome, Indeterminate)
-            ops.append(
-                Op(
-                    index=invoked.op,
-                    process=invoked.process,
-                    call=invoked.call,
-                    outcome=outcome,
-                    invoked=invoked.time,
-                    completed=completed.time if completed and certain else FOREVER,
-                    node="" if completed is None else completed.node,
-                )
-            )
-        # ``take`` has already checked the invariants of ``Op``, event by event.
+        # The invariants of ``Op`` were already checked, event by event.
         windows = tuple(self._window(began) for began in self.faults_began.values())
-        return History(tuple(ops), windows, self.last_reads_from)
+        return History(tuple(self.ops), windows, self.last_reads_from)
 
-    def _invoked(self, event: Invoked) -> None:
-        if event.op != len(self.invocations):
-            problem = f"the next op must have the number {self._next}, not {event.op}"
-            raise self._broken("op", problem)
-        if self.invocations and event.time < self.invocations[-1].time:
-            raise self._broken("time", f"op {event.op} was invoked before the previous op")
-        if not _START <= event.time < FOREVER:
-            raise self._broken(
-                "time", f"op {event.op} has a negative or too large time, {event.time}"
-            )
-        process = self.processes.get(event.process)
-        if process is None:
-            if not 0 <= event.process <= _PROCESS_MAX:
-                raise self._broken("process", f"{event.process} is not a valid process number")
-            self.processes[event.process] = _Process(event.op, open=True, free_from=event.time)
-        else:
-            if process.retired:
-                raise self._broken(
-                    "process",
-                    f"process {event.process} cannot call after its indeterminate op {process.op}",
-                )
-            if process.open:
-                raise self._broken(
-                    "process",
-                    f"process {event.process} calls again before its op {process.op} has completed",
-                )
-            if event.time < process.free_from:
-                raise self._broken(
-                    "time",
-                    f"op {event.op} began before op {process.op} of the same process completed",
-                )
-            process.op, process.open = event.op, True
-        self.invocations.append(event)
+    def invoked(self, event: Invoked) -> None:
+        ops, number, time, process = self.ops, event.op, event.time, event.process
+        if number != len(ops):
+            raise self._broken("op", f"the next op must have the number {len(ops)}, not {number}")
+        if ops and time < ops[-1].invoked:
+            raise self._broken("time", f"op {number} was invoked before the previous op")
+        if not _START <= time < FOREVER:
+            raise self._broken("time", f"op {number} has a negative or too large time, {time}")
+        last = self.last_ops.get(process)
+        if last is None:
+            if not 0 <= process <= _PROCESS_MAX:
+                raise self._broken("process", f"{process} is not a valid process number")
+        elif time < last.completed:
+            raise self._too_early(event, last)
+        self.last_ops[process] = op = Op(
+            index=number,
+            process=process,
+            call=event.call,
+            outcome=UNFINISHED,
+            invoked=time,
+            completed=FOREVER,
+        )
+        ops.append(op)
+        if time > self.latest:  # noqa: PLR1730  This is faster.
+            self.latest = time
 
-    @property
-    def _next(self) -> int:
-        return len(self.invocations)
+    def _too_early(self, event: Invoked, last: Op) -> MalformedHistory:
+        process = f"process {event.process}"
+        if last.outcome is UNFINISHED:
+            problem = f"{process} calls again before its op {last.index} has completed"
+            return self._broken("process", problem)
+        if last.completed == FOREVER:
+            problem = f"{process} cannot call after its indeterminate op {last.index}"
+            return self._broken("process", problem)
+        problem = f"op {event.op} began before op {last.index} of the same process completed"
+        return self._broken("time", problem)
 
-    def _completed(self, event: Completed) -> None:
-        process = self.processes.get(event.process)
-        if process is None or not process.open or process.op != event.op:
+    def completed(self, event: Completed) -> None:
+        number, time, process, outcome = event.op, event.time, event.process, event.outcome
+        op = self.last_ops.get(process)
+        if op is None or op.outcome is not UNFINISHED or op.index != number:
             raise self._broken(
-                "op", f"op {event.op} completes, but is not in progress on process {event.process}"
+                "op", f"op {number} completes, but is not in progress on process {process}"
             )
-        invoked = self.invocations[event.op]
-        if event.time < invoked.time:
-            raise self._broken("time", f"op {event.op} completed before it was invoked")
-        if event.time >= FOREVER:
-            raise self._broken("time", f"op {event.op} has a time that is too large: {event.time}")
-        outcome = event.outcome
-        if isinstance(outcome, Ok) and not answers_with(invoked.call, len(outcome.values)):
-            raise self._broken(
-                "outcome.values",
-                f"op {event.op} has the wrong number of values for its call: {len(outcome.values)}",
-            )
-        self.completions[event.op] = event
-        process.open = False
-        process.free_from = event.time
-        process.retired = isinstance(outcome, Indeterminate)
+        if time < op.invoked:
+            raise self._broken("time", f"op {number} completed before it was invoked")
+        if time >= FOREVER:
+            raise self._broken("time", f"op {number} has a time that is too large: {time}")
+        if time > self.latest:  # noqa: PLR1730  This is faster.
+            self.latest = time
+        if type(outcome) is Ok:
+            if not answers_with(op.call, len(outcome.values)):
+                raise self._broken(
+                    "outcome.values",
+                    f"op {number} has the wrong number of values for its call:"
+                    f" {len(outcome.values)}",
+                )
+        elif type(outcome) is Indeterminate:
+            # A copy, since the very object ``UNFINISHED`` marks the ops in progress.
+            time, outcome = FOREVER, replace(outcome)
+        self.ops[number] = self.last_ops[process] = replace(
+            op, outcome=outcome, completed=time, node=event.node
+        )
 
     def _fault_ended(self, event: FaultEnded) -> None:
         began = self.faults_began.get(event.fault)

@@ -26,6 +26,7 @@ from hearsay.histories.cluster.trace import Applied, Voted
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
 from hearsay.histories.journal import (
     LINE_BYTES_MAX,
+    Journal,
     JournalWriter,
     encode_event,
     read_journal,
@@ -82,6 +83,22 @@ def test_a_journal_cut_anywhere_loses_only_its_last_line(tmp_path: Path) -> None
         assert (journal.torn is None) == is_clean
         if journal.torn is not None:
             assert f"line {complete + 1} is incomplete" in journal.torn
+
+
+def test_a_late_line_is_read_as_carefully_as_an_early_one(tmp_path: Path) -> None:
+    path = tmp_path / "journal.jsonl"
+    plain = b'{"event":"note","time":1,"text":"so","fault":null}\n' * 3_000
+
+    def read(line: bytes) -> Journal:
+        path.write_bytes(b'{"event":"opened"}\n' + plain + line + b"\n" + plain)
+        return read_journal(path)
+
+    odd = read(b'{"event":"note","time":1,"text":"so","mood":2}')
+    assert (len(odd.events), odd.unused) == (6_002, ("mood",))
+    for wrong in (encode_event(Opened()), b"", plain[:50] * 2):
+        with pytest.raises(MalformedHistory) as refused:
+            read(wrong)
+        assert refused.value.line == 3_002
 
 
 def test_an_empty_file_has_no_events(tmp_path: Path) -> None:
