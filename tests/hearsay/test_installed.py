@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
 from collections.abc import Callable
 from pathlib import Path
 from zipfile import ZipFile
@@ -37,6 +38,28 @@ def build_wheel(folder: Path) -> Path:
     subprocess.run([sys.executable, "-m", "pip", *build], check=True)
     (wheel,) = folder.glob("*.whl")
     return wheel
+
+
+def test_a_checkout_without_links_builds_no_wheel(tmp_path: Path) -> None:
+    (tmp_path / "hearsay").mkdir()
+    links = [path for path in (ROOT / "hearsay").iterdir() if path.is_symlink()]
+    for link in links:  # This is what git makes of links where it cannot create them.
+        (tmp_path / "hearsay" / link.name).write_text(str(link.readlink()))
+    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE", "hearsay/__init__.py"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    build = "from setuptools import build_meta; build_meta.build_wheel('.')"
+    done = subprocess.run(
+        [sys.executable, "-c", build], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert done.returncode != 0
+    assert all(f"hearsay/{link.name}" in done.stderr for link in links)
+    assert not list(tmp_path.glob("*.whl"))
+
+
+def test_coverage_sees_the_folder_behind_each_link() -> None:
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["coverage"]["run"]
+    linked = {path.resolve().name for path in (ROOT / "hearsay").iterdir() if path.is_symlink()}
+    assert set(settings["source_dirs"]) == {"hearsay", *linked}
 
 
 @pytest.fixture(scope="module")
