@@ -7,7 +7,6 @@ from pathlib import Path
 from rich import progress as bars
 
 from hearsay.cli.terminal import Terminal
-from hearsay.cli.waiting import EXPLAINING
 from hearsay.histories.formats.source import sources_of
 from hearsay.library.progress import Progress
 
@@ -15,7 +14,8 @@ from hearsay.library.progress import Progress
 class ProgressBar(Progress):
     """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
-    def __init__(self, path: Path | None) -> None:
+    def __init__(self, path: Path | None, explaining: str) -> None:
+        self._explaining = explaining
         self.progress = bars.Progress(
             bars.TextColumn("{task.description}", markup=False),
             bars.BarColumn(),
@@ -40,4 +40,4 @@ class ProgressBar(Progress):
 
     def explaining(self) -> None:
         """Say the verdict while the bar goes on pulsing."""
-        self.progress.update(self._task, description=EXPLAINING)
+        self.progress.update(self._task, description=self._explaining)

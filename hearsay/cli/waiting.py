@@ -32,7 +32,7 @@ def waiting(path: Path | None = None) -> Iterator[Progress]:
         return
     from hearsay.cli.bar import ProgressBar
 
-    bar = ProgressBar(path)
+    bar = ProgressBar(path, EXPLAINING)
     timer = Timer(PATIENCE_S, bar.progress.start)
     timer.start()
     try:

@@ -12,7 +12,6 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Iterable, Iterator
-from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -270,13 +269,6 @@ class RunIndex:
         gone = [(name,) for name in names]
         self._database.executemany("delete from run where name = ?", gone)
         return len(gone)
-
-
-def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
-    """Update the index of the store at ``root``, and return the matching runs, newest first."""
-    with closing(RunIndex(root)) as index:
-        index.refresh()
-        return index.search(which, limit=limit)
 
 
 def _opened(root: Path) -> sqlite3.Connection:

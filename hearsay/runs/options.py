@@ -202,7 +202,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     reseeded: dict[str, int] = {}
     """Seeds that override ``seed`` for single random streams ("workload", "world/network" ...).
 
-    This lets a search redraw one stream and keep the others.
+    Nothing sets them now, but stored plans may have them, and must still replay.
     """
     branches: dict[int, int] = {}
     """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.runs.index import search_runs
+from tests.hearsay.runs.searching import search_runs
 from tests.processes import ROOT
 from tests.sampling import deep_after
 

@@ -154,12 +154,6 @@ def _world(options: RunOptions, draft: Draft) -> WorldOptions:
     )
 
 
-def refit(plan: Plan) -> Plan:
-    """Adjust a mutated plan's batch limits and client time-out to its network, disks and load."""
-    options, world = _fitted(plan.options, plan.world)
-    return replace(plan, options=options, world=_roomy(options, world))
-
-
 def _roomy(options: RunOptions, world: WorldOptions) -> WorldOptions:
     """Remove the byte limits on batches of log entries if the workload is the raw log.
 

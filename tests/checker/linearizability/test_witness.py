@@ -7,9 +7,9 @@ import random
 import pytest
 
 from hearsay.checker.linearizability.check import check, witness
-from hearsay.checker.linearizability.witness import verify
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.notation import print_history
+from tests.checker.linearizability.witness import verify
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape

@@ -15,11 +15,11 @@ from hearsay.campaign.records import CampaignDirectory, CampaignRecord, Canary, 
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary import Ending
 from hearsay.campaign.work import Item, Run, RunAgain, Shrink, Watch
-from hearsay.runs.index import search_runs
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunStore
 from tests.checker.verdicts import valid
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk
+from tests.hearsay.runs.searching import search_runs
 from tests.hearsay.runs.test_index import stored
 
 TEXT = """\

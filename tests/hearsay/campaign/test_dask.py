@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.runs.index import search_runs
 from tests.hearsay.cli.hearsay import hearsay
 from tests.hearsay.cli.running.test_campaign import (
     SIMULATED,
@@ -22,6 +21,7 @@ from tests.hearsay.cli.running.test_campaign import (
     when,
     written,
 )
+from tests.hearsay.runs.searching import search_runs
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live

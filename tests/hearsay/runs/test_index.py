@@ -11,11 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
-from hearsay.runs.index import FILE_NAME, RunFilter, RunIndex, RunSummary, search_runs
+from hearsay.runs.index import FILE_NAME, RunFilter, RunIndex, RunSummary
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import write_verdicts
 from tests.checker.verdicts import valid
+from tests.hearsay.runs.searching import search_runs
 from tests.hearsay.runs.test_store import record
 
 INVALID = Invalid(

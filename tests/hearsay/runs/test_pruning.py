@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
-from hearsay.runs.index import RunFilter, search_runs
+from hearsay.runs.index import RunFilter
 from hearsay.runs.options import RunOptions
 from hearsay.runs.pruning import ABANDONED_S, MIB, prune
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
+from tests.hearsay.runs.searching import search_runs
 from tests.hearsay.runs.test_index import INVALID, stored
 
 

@@ -11,8 +11,9 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from hearsay.runs.index import RunFilter, search_runs
+from hearsay.runs.index import RunFilter
 from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here
+from tests.hearsay.runs.searching import search_runs
 from tests.processes import ROOT
 
 SIMULATED = """\

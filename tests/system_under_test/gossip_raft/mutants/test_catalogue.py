@@ -12,8 +12,8 @@ from hearsay.lab.exploration.live_bug_hunt import why_not_live
 from hearsay.lab.shrinking.regression import read_steps
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE, ELSEWHERE, MISSED
-from hearsay.system_under_test.gossip_raft.mutants.page import Hunted, zoo_page
 from tests.golden_files import GoldenFiles
+from tests.system_under_test.gossip_raft.mutants.page import Hunted, zoo_page
 
 PAGE = Path(__file__).parents[4] / "docs" / "zoo.md"
 HUNTS = PAGE.with_suffix(".json")
