@@ -184,7 +184,8 @@ def make_run(
             watcher.unjudged(run)
         raise
     finally:
-        if system is not None and not has_failed:  # A database may write hundreds of megabytes.
+        # A database may write hundreds of megabytes, but an inspector needs the files again.
+        if not has_failed and not system.inspector:
             run.drop_data()
     judged = replace(judged, incomplete=incomplete)
     watcher.judged(judged)

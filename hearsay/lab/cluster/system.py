@@ -20,6 +20,7 @@ from hearsay.lab.cluster.settling import waits
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
+from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.system_under_test.gossip_raft.core.log.membership import outsiders
@@ -58,6 +59,7 @@ class GossipRaft(System):
     never_blocks = True
     failpoints = ("clock", "disk", "power", "crash")
     outlives_removal = True
+    inspector = SYSTEMS[BUILT_IN].inspector
     grace_ms = GRACE_MS
     interleaves_transactions = False
 
