@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from hearsay.checker.base import Choice, Inconsistent, Model
-    from hearsay.checker.verdict import Anomaly
+    from hearsay.checker.verdict import Anomaly, Invalid
     from hearsay.errors import BadInput, EnvironmentFailure, HarnessError, ReportError
     from hearsay.histories.call import (
         Acquire,
@@ -51,6 +51,9 @@ if TYPE_CHECKING:
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
     from hearsay.histories.values import freeze
+    from hearsay.judging.diagnosis import Diagnosis
+    from hearsay.judging.inspector import Inspector
+    from hearsay.judging.messages import Arrow, Messages
     from hearsay.library.check import check
     from hearsay.library.judged_run import JudgedRun
     from hearsay.library.judgement import Judgement
@@ -73,6 +76,7 @@ __all__ = [
     "Add",
     "Anomaly",
     "Append",
+    "Arrow",
     "BadInput",
     "Call",
     "Choice",
@@ -80,6 +84,7 @@ __all__ = [
     "CompareAndSet",
     "Contains",
     "Dequeue",
+    "Diagnosis",
     "Enqueue",
     "EnvironmentFailure",
     "Failed",
@@ -90,12 +95,15 @@ __all__ = [
     "Inconsistent",
     "Increment",
     "Indeterminate",
+    "Inspector",
+    "Invalid",
     "JudgedRun",
     "Judgement",
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
     "MalformedHistory",
+    "Messages",
     "Model",
     "Node",
     "Ok",
@@ -127,6 +135,11 @@ __all__ = [
 ]
 
 _ELSEWHERE: Final = {
+    "Invalid": "checker.verdict",
+    "Inspector": "judging.inspector",
+    "Diagnosis": "judging.diagnosis",
+    "Messages": "judging.messages",
+    "Arrow": "judging.messages",
     "STEP_WORKLOADS": "systems.interface.steps",
     "Anomaly": "checker.verdict",
     "Shape": "workloads.shapes",

@@ -15,8 +15,11 @@ from itertools import chain
 from pathlib import Path, PurePath
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from hearsay.errors import BadInput
 from hearsay.judging.asked import with_promise
+from hearsay.judging.inspector import inspector_class
 from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
 from hearsay.mistakes import BUNDLED
@@ -63,6 +66,8 @@ def prepare(
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
     except MalformedSchedule as error:
         raise BadInput(f"--system: the schedule does not fit: {error}") from error
+    options = replace(options, inspector=_inspector_of(system))
+    inspector_class(options)  # A mistake in its name must not show only when the run is over.
     return system, with_promise(options, system.promises)
 
 
@@ -131,6 +136,19 @@ def load_system(where: str) -> System:
 def bundled_systems() -> Mapping[str, Path]:
     """Return the file of each system that comes with Hearsay, by its name."""
     return {path.stem: path for path in sorted(BUNDLED.glob("[!_]*.py"))}
+
+
+def _inspector_of(system: System) -> str:
+    """Return ``system.inspector``, in a form that holds in every directory."""
+    if not isinstance(system.inspector, str):
+        name = type(system).__name__
+        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:Logs"')
+    file, colon, name = system.inspector.rpartition(":")
+    if not file.endswith(".py"):
+        return system.inspector
+    owner = next(kind for kind in type(system).__mro__ if "inspector" in vars(kind))
+    beside = getattr(sys.modules.get(owner.__module__), "__file__", "")
+    return f"{(Path(beside).parent / file).resolve()}{colon}{name}"
 
 
 def _bundled(name: str) -> System:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -11,7 +12,7 @@ from itertools import takewhile
 
 import pytest
 
-from tests.tidy.source_tree import ROOT, imports, module_name, nodes, python_files, relative
+from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, python_files, relative
 
 CORE = "hearsay.system_under_test.gossip_raft.core"
 PORTS = "hearsay.system_under_test.gossip_raft.ports"
@@ -150,6 +151,33 @@ SHELL_LIBRARY = {
     "hearsay.workloads.catalogue": frozenset({"importlib"}),
 }
 
+LAB = "hearsay.lab"
+TABLE = "hearsay.system_table"
+# What belongs to the built-in cluster, and who may know it.
+BUILT_IN = (
+    "hearsay.system_under_test.gossip_raft",
+    LAB,
+    "hearsay.protos",
+    "grpc",
+    "google.protobuf",
+)
+INSIDERS = ("hearsay.system_under_test", LAB, "hearsay.protos", "benchmarks")
+# The rooms of hearsay/, from the bottom up: each may import those before it.
+ROOMS = (
+    "runs",
+    "judging",
+    "systems",
+    "driver",
+    "live",
+    "report",
+    "export",
+    "library",
+    "campaign",
+    "web",
+    "cli",
+    "lab",
+)
+
 
 def _under(name: str, prefix: str) -> bool:
     return f"{name}.".startswith(f"{prefix}.")
@@ -181,6 +209,57 @@ def test_imports_follow_the_layers() -> None:
         for path in python_files()
         if not relative(path).startswith(("tests/", "noxfile"))
         for problem in _violations(module_name(path), nodes(path))
+    ]
+    assert found == []
+
+
+def _back_doors(module: str, tree: ast.AST) -> Iterator[str]:
+    """Yield the imports of the built-in cluster by a general module, and the texts that name it."""
+    if any(_under(module, name) for name in INSIDERS):
+        return
+    found = list(ast.walk(tree))
+    for line, target in imports(found):
+        if any(_under(target, name) for name in BUILT_IN):
+            yield f"{line}: {target}"
+    for node in found if module != TABLE else ():
+        if isinstance(node, ast.Constant) and _BY_NAME.fullmatch(str(node.value)):
+            yield f"{node.lineno}: {node.value!r}"
+
+
+_BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*")
+
+
+def test_only_the_table_of_systems_leads_to_the_built_in_cluster() -> None:
+    found = [
+        f"{relative(path)}:{problem}"
+        for path in python_files()
+        if not relative(path).startswith(("tests/", "noxfile"))
+        for problem in _back_doors(module_name(path), parsed(path))
+    ]
+    assert found == []
+
+
+def test_back_door_is_seen() -> None:
+    planted = ast.parse("import grpc\nfrom hearsay import lab\none_of('lab.cli.zoo:BUGS')")
+    assert list(_back_doors("hearsay.cli.main", planted)) == [
+        "1: grpc",
+        "2: hearsay.lab",
+        "3: 'lab.cli.zoo:BUGS'",
+    ]
+    assert list(_back_doors(TABLE, planted)) == ["1: grpc", "2: hearsay.lab"]
+    assert list(_back_doors(f"{LAB}.simulator", planted)) == []
+
+
+def test_rooms_import_only_the_rooms_below_them() -> None:
+    house = ROOT / "hearsay"
+    folders = {path.parent for path in house.glob("*/__init__.py")}
+    assert {folder.name for folder in folders if not folder.is_symlink()} == set(ROOMS)
+    found = [
+        f"{relative(path)}:{line}: {target}"
+        for floor, room in enumerate(ROOMS)
+        for path in sorted((house / room).rglob("*.py"))
+        for line, target in imports(nodes(path))
+        if any(_under(target, f"hearsay.{above}") for above in ROOMS[floor + 1 :])
     ]
     assert found == []
 

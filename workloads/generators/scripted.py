@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from hearsay.histories.call import Call
+from hearsay.histories.call import StockCall
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 from hearsay.workloads.generators.base import (
@@ -25,7 +25,7 @@ class ScriptedCall:
 
     at_ns: Nanos
     worker: int
-    call: Call
+    call: StockCall  # Scripts are stored, and only the built-in cluster follows them.
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +77,7 @@ def script_of(
     for event in events:
         match event:
             case Invoked(time=time, process=process, call=call):
+                assert isinstance(call, StockCall), call
                 at_ns = Nanos(time + 1) if after_answers and time == answered else time
                 calls.append(ScriptedCall(at_ns=at_ns, worker=process % concurrency, call=call))
             case Completed(time=time):
