@@ -288,7 +288,9 @@ async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: W
 @pytest.mark.parametrize("fault", [LoseDisk(All()), FlipBit(All()), ReplaceNode(All())])
 async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
     injected = await inject(fault, cluster.system, random.Random(1))
-    assert "of the other voters would still have all data" in injected.detail
+    is_replaced = isinstance(fault, ReplaceNode)
+    why = "is the last member" if is_replaced else "of the other voters would still have all data"
+    assert why in injected.detail
     assert 1 <= len(await cluster.statuses()) <= 2
 
 
