@@ -47,6 +47,7 @@ if TYPE_CHECKING:
         Txn,
         Write,
     )
+    from hearsay.histories.cluster.event import Wait
     from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
@@ -59,6 +60,8 @@ if TYPE_CHECKING:
     from hearsay.library.judgement import Judgement
     from hearsay.library.run import run
     from hearsay.mistakes import UserCodeFailed
+    from hearsay.nemesis.proxy.messages import InnerCall, Multiplexed
+    from hearsay.system_under_test.control import Evidence
     from hearsay.systems.interface.fault import fault
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
@@ -87,6 +90,7 @@ __all__ = [
     "Diagnosis",
     "Enqueue",
     "EnvironmentFailure",
+    "Evidence",
     "Failed",
     "GenerateId",
     "HarnessError",
@@ -95,6 +99,7 @@ __all__ = [
     "Inconsistent",
     "Increment",
     "Indeterminate",
+    "InnerCall",
     "Inspector",
     "Invalid",
     "JudgedRun",
@@ -105,6 +110,7 @@ __all__ = [
     "MalformedHistory",
     "Messages",
     "Model",
+    "Multiplexed",
     "Node",
     "Ok",
     "Op",
@@ -123,6 +129,7 @@ __all__ = [
     "Txn",
     "UnreadableHistory",
     "UserCodeFailed",
+    "Wait",
     "Workload",
     "Write",
     "check",
@@ -145,6 +152,10 @@ _ELSEWHERE: Final = {
     "Shape": "workloads.shapes",
     "Workload": "workloads.base",
     "option": "workloads.options",
+    "Evidence": "system_under_test.control",
+    "Wait": "histories.cluster.event",
+    "Multiplexed": "nemesis.proxy.messages",
+    "InnerCall": "nemesis.proxy.messages",
     "Client": "systems.interface.system",
     "MaelstromClient": "systems.maelstrom.client",
     "MaelstromError": "systems.maelstrom.client",

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import json
 import os
 import select
 import signal
@@ -23,12 +24,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
-from hearsay.system_under_test.processes.owner import read_as_owner
-from hearsay.systems.interface.node import as_user
+from hearsay.system_under_test.processes.owner import as_user, read_as_owner
 
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
@@ -56,8 +54,8 @@ def main() -> None:
     parser.add_argument("--user")
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
-    command = msgspec.json.decode(options.command, type=list[str])
-    environment = msgspec.json.decode(options.environment, type=dict[str, str])
+    command: list[str] = json.loads(options.command)
+    environment: dict[str, str] = json.loads(options.environment)
     try:
         die_with_parent(options.parent)
         program = os.getpid()

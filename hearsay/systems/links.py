@@ -24,8 +24,8 @@ class Proxied:
             return None
         if self._messages in (None, "lines") and isinstance(condition, CallCondition):
             return (
-                "this fault hits single RPCs, but proxies cannot parse the system's protocol"
-                " (see System.messages), nor any under TLS"
+                "proxies cannot tell calls apart under TLS, or in a protocol that System.messages"
+                " does not name"
             )
         return None
 

@@ -1,18 +1,18 @@
-"""Helpers for Hearsay's child processes: die with the parent, report readiness, handle signals."""
+"""Helpers for Hearsay's child processes: die with the parent, and report readiness.
+
+Every start of a node waits for this module's imports, so it does without asyncio and msgspec.
+"""
 
 from __future__ import annotations
 
-import asyncio
 import ctypes
+import json
 import os
 import select
 import signal
 import sys
 import threading
-from collections.abc import Callable
 from typing import Final
-
-import msgspec
 
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 
@@ -61,7 +61,7 @@ def adopt_orphans() -> None:
 
 def say_ready(**fields: object) -> None:
     """Tell the parent that this process is ready, by printing ``fields`` as a JSON line."""
-    sys.stdout.write(msgspec.json.encode({"ready": True, **fields}).decode() + "\n")
+    sys.stdout.write(json.dumps({"ready": True, **fields}, separators=(",", ":")) + "\n")
     sys.stdout.flush()
 
 
@@ -69,10 +69,3 @@ def fail(error: Exception, code: ChildExitCode) -> ChildExitCode:
     """Print the error that ends this process on stderr; return ``code``."""
     sys.stderr.write(f"{error}\n")
     return code
-
-
-def on_termination(stop: Callable[[], None]) -> None:
-    """Call ``stop`` in the event loop on SIGTERM and SIGINT."""
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop)

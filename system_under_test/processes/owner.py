@@ -1,4 +1,4 @@
-"""Let root read the /proc files of another user's process, by acting as that user.
+"""Act as another user: to start a program, or to read the /proc files of that user's process.
 
 Root in a container usually lacks the capability to trace other users' processes, and so cannot see
 their open files and environment in /proc. The user who owns a process can.
@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import ctypes
 import os
+import pwd
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 Answer = TypeVar("Answer")
 
@@ -44,3 +45,15 @@ def seeing_files_as(uid: int, gid: int) -> Iterator[None]:
     finally:
         libc.setfsuid(os.geteuid())
         libc.setfsgid(os.getegid())
+
+
+def as_user(name: str | None) -> dict[str, Any]:
+    """Return the arguments with which ``subprocess`` starts a program as the user ``name``."""
+    if name is None:
+        return {}
+    user = pwd.getpwnam(name)
+    groups = os.getgrouplist(name, user.pw_gid)
+    # Our own TMPDIR may be closed to others, as it is with libpam-tmpdir.
+    own = {"HOME": user.pw_dir, "USER": name, "LOGNAME": name, "TMPDIR": ""}
+    environment = {**os.environ, **own}
+    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups, "env": environment}

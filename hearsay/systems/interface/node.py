@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import os
-import pwd
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Final, TypeVar
 
-if TYPE_CHECKING:
-    from hearsay.system_under_test.machine import MachineCondition
+from hearsay.system_under_test.machine import MachineCondition
+from hearsay.system_under_test.processes.owner import as_user
 
 Value = TypeVar("Value")
 
@@ -124,15 +122,3 @@ def _named(ports: Mapping[str, Value], name: str | None) -> Value:
     if name not in ports:
         raise LookupError(f"no port is named {name!r}; System.ports has {list(ports)}")
     return ports[name]
-
-
-def as_user(name: str | None) -> dict[str, Any]:
-    """Return the arguments with which ``subprocess`` starts a program as the user ``name``."""
-    if name is None:
-        return {}
-    user = pwd.getpwnam(name)
-    groups = os.getgrouplist(name, user.pw_gid)
-    # Our own TMPDIR may be closed to others, as it is with libpam-tmpdir.
-    own = {"HOME": user.pw_dir, "USER": name, "LOGNAME": name, "TMPDIR": ""}
-    environment = {**os.environ, **own}
-    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups, "env": environment}

@@ -123,6 +123,7 @@ class System(abc.ABC):
         failpoints: The faults that your nodes inject into themselves, through ``impose`` and
             ``lift``: any of "clock", "disk" (full, slow, read-only, a failing sync), "power" and
             "crash".  They replace Hearsay's own means, which rely on LD_PRELOAD and cover less.
+            ``hearsay.failpoints`` has the faults of each group.
         interleaves_transactions: False if transactions are executed one at a time.  Otherwise
             clients send them in bursts, to make them conflict.
         outlives_removal: True if a node's process goes on after ``remove_node``, so that its exit

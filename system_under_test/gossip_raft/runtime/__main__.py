@@ -26,9 +26,9 @@ from hearsay.system_under_test.processes.own import (
     PARENT_HELP,
     die_with_parent,
     fail,
-    on_termination,
     say_ready,
 )
+from hearsay.system_under_test.processes.signals import on_termination
 
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")
 

@@ -184,7 +184,9 @@ def test_a_system_that_never_settles_at_its_start_is_not_judged(
 def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -> None:
     class Uninstalled(Idle):
         def command(self, node: Node) -> list[str]:
-            (program := node.directory / "python").symlink_to(Path(sys.executable).resolve())
+            program = node.directory / "python"
+            if not node.starts:
+                program.symlink_to(Path(sys.executable).resolve())
             return [str(program), *super().command(node)[1:]]
 
         def kill(self, node: Node) -> None:

@@ -122,9 +122,9 @@ from hearsay.system_under_test.processes.own import (
     PARENT_HELP,
     die_with_parent,
     fail,
-    on_termination,
     say_ready,
 )
+from hearsay.system_under_test.processes.signals import on_termination
 
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
 LOG_PAGE: Final = 1000

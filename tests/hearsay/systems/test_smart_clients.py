@@ -1,0 +1,71 @@
+"""A client that chooses among the nodes by itself, and a system that says how it settles."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from hearsay import Call, Failed, Node, Ok, Outcome, Wait, Write
+from hearsay.histories.op import ProcessId
+from hearsay.system_under_test.control import CLIENTS
+from hearsay.systems.processes import UserSystem
+from hearsay.workloads.client_options import Contact
+from tests.hearsay.live.test_own_trouble import Idle
+
+pytestmark = pytest.mark.live
+
+
+class Redirected(Idle):
+    """A system whose clients end up at n1."""
+
+    def __init__(self, *, smart: bool) -> None:
+        self.smart_clients = smart
+        self.connected: list[Node] = []
+        self.asked = ""
+
+    def connect(self, node: Node) -> Redirected:
+        self.connected.append(node)
+        return self
+
+    def call(self, call: Call) -> Outcome:
+        del call
+        self.asked = "n1"
+        return Ok()
+
+
+@pytest.mark.parametrize("smart", [True, False])
+async def test_only_a_smart_client_is_called_while_its_node_is_down(
+    tmp_path: Path, smart: bool
+) -> None:
+    system = Redirected(smart=smart)
+    async with UserSystem(system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING) as nodes:
+        await nodes.kill(nodes.nodes[0])
+        client = nodes.client(ProcessId(7), 0)
+        first, second = [await client.call(Write("k", value)) for value in (1, 2)]
+        assert (isinstance(first, Failed), second, client.asked) == (not smart, Ok(), "n1")
+        (node,) = system.connected
+        contact, other = ("n0", "n1") if smart else ("n1", "n0")
+        assert (node.name, node.process) == (contact, 7)
+        assert node.peers == {other: nodes._route(CLIENTS, other)}
+        await client.close()
+
+
+class Stuck(Idle):
+    def unsettled(self, nodes: Sequence[Node]) -> str:
+        return f"{nodes[0].name} lags"
+
+    def disconnected(self, nodes: Sequence[Node]) -> None:
+        del nodes
+
+    def waits(self, nodes: Sequence[Node]) -> list[Wait]:
+        return [Wait(nodes[0].name, (), "it waits for its disk")]
+
+
+async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
+    async with UserSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
+        assert await nodes.unreachable() is None
+        waits = (Wait("n0", (), "it waits for its disk"),)
+        assert await nodes.settle(0) == (False, "n0 lags", waits)
