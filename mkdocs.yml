@@ -17,6 +17,21 @@ theme:
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          options:
+            docstring_options:
+              warn_missing_types: false
+            filters: ["!^_"]
+            heading_level: 3
+            members_order: source
+            separate_signature: true
+            show_root_full_path: false
+            show_root_heading: true
+            show_source: false
 hooks:
   - docs/hooks/databases.py
   - docs/hooks/outside.py
@@ -41,7 +56,9 @@ nav:
       - databases/mariadb.md
       - databases/redis.md
       - databases/maelstrom.md
+  - Hearsay as a library: library.md
   - In your own tests: pytest.md
+  - Reference: reference.md
   - How to read a report: report.md
   - Every command: commands.md
   - Faults: faults.md

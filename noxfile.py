@@ -56,7 +56,7 @@ DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redi
 """Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev", "libfaketime")
 """Debian packages that the tests need, mostly for disk and clock faults in users' systems."""
-TYPED = ("hearsay", "benchmarks")
+TYPED = ("hearsay", "benchmarks", "examples")
 
 
 @nox.session

@@ -30,7 +30,7 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.check import Judgement, check, judge
+from hearsay.checker.transactions.check import TransactionJudgement, check, judge
 from hearsay.checker.transactions.drawing import draw
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.garbage_collection import suspend_collection
@@ -382,7 +382,7 @@ def _decided(columns: TxnColumns, model: str) -> str:
     return judge(columns, "wr", [model], Budget()).answers[model].value
 
 
-def _found(judgement: Judgement) -> str:
+def _found(judgement: TransactionJudgement) -> str:
     kinds = dict.fromkeys(finding.kind for finding in judgement.findings)
     undecided = f"; undecided: {judgement.undecided}" if judgement.undecided else ""
     return (", ".join(kinds) or "nothing found") + undecided

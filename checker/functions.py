@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import chain, count, islice
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.base import Budget, Checker, answers_in
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.history import History
 from hearsay.histories.user_calls import restore_calls
@@ -20,6 +20,28 @@ PATIENCE_PER_OP_S: Final = 0.001
 """A function hangs if it takes longer than ``PATIENCE_S``, and this much for each operation."""
 
 ANOMALIES_MAX: Final = 1_000_000
+
+_CHECKS_OF_RUNS: Final = (
+    *("vacuity", "answers", "liveness", "faults", "raft", "availability", "backlog"),
+    *("linearizable", "sequential", "regular", "safe"),
+)
+
+
+def checkers_for(
+    given: Iterable[Checker | CheckerFunction], *, beside: Sequence[Checker]
+) -> list[Checker]:
+    """Return ``given`` with each function made a checker, named unlike those ``beside`` it."""
+    made: list[Checker] = []
+    for each in given:
+        if not callable(each):
+            made.append(each)
+            continue
+        # Verdicts are filed by name, so one would hide another of the same name.
+        taken = {*_CHECKS_OF_RUNS, *(checker.name for checker in (*beside, *made))}
+        name = getattr(each, "__name__", type(each).__name__)
+        names = chain([name], (f"{name}-{number}" for number in count(2)))
+        made.append(FunctionChecker(next(one for one in names if one not in taken), each))
+    return made
 
 
 @dataclass(frozen=True, slots=True)

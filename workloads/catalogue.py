@@ -5,12 +5,11 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterable, Iterator, Mapping
 from importlib import import_module
-from itertools import chain, count
 from types import MappingProxyType, ModuleType
 from typing import Final, cast
 
 from hearsay.checker.base import Checker
-from hearsay.checker.functions import FunctionChecker
+from hearsay.checker.functions import checkers_for
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.base import Workload
@@ -151,27 +150,13 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
 def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
     """Return the checkers of a workload: that of its model, its own, and that it did enough."""
     judges: list[Checker] = [] if chosen.model is None else [LinearizabilityChecker(chosen.model)]
-    for each in chosen.checkers:
-        if not callable(each):
-            judges.append(each)
-            continue
-        # Verdicts are filed by name, so one would hide another of the same name.
-        taken = {*_CHECKS_OF_RUNS, *(judge.name for judge in judges)}
-        name = getattr(each, "__name__", type(each).__name__)
-        names = chain([name], (f"{name}-{number}" for number in count(2)))
-        judges.append(FunctionChecker(next(one for one in names if one not in taken), each))
+    judges += checkers_for(chosen.checkers, beside=judges)
     enough = VacuityChecker(
         acknowledged_min=chosen.acknowledged_min,
         observed_min=chosen.observed_min,
         concurrency_min=chosen.concurrency_min,
     )
     return (*judges, enough)
-
-
-_CHECKS_OF_RUNS: Final = (
-    *("vacuity", "answers", "liveness", "faults", "raft", "availability", "backlog"),
-    *("linearizable", "sequential", "regular", "safe"),
-)
 
 
 def is_judged_by(chosen: Workload, setting: str) -> bool:

@@ -72,7 +72,7 @@ by the number of micro-operations, kept between ``_TRIES_MIN`` and ``_TRIES_MAX`
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Judgement:
+class TransactionJudgement:
     """All results of analysing a history, including those about models that were not requested.
 
     Attributes:
@@ -151,7 +151,7 @@ def judge(
     models: Collection[str],
     budget: Budget,
     assumed: KeyAssumptions | None = None,
-) -> Judgement:
+) -> TransactionJudgement:
     """Find every anomaly of a history, and decide which of the consistency ``models`` it meets.
 
     If a read may have seen one of several writes, it is enough that one choice of writes
@@ -216,7 +216,7 @@ def _judged(
     assumed: KeyAssumptions | None,
     *,
     explains: bool = True,
-) -> Judgement:
+) -> TransactionJudgement:
     """Judge a history without guessing which of several equal writes a read saw (see ``judge``).
 
     If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
@@ -268,7 +268,7 @@ def _judged(
     kinds = _kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
-    return Judgement(
+    return TransactionJudgement(
         inferred=inferred,
         words=words,
         findings=tuple(findings),
@@ -324,7 +324,7 @@ def _weakest_without_order(orders: Orders, models: Iterable[str]) -> Iterator[st
             yield weakest
 
 
-def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
+def verdict_of(judgement: TransactionJudgement, models: Sequence[str]) -> Verdict:
     """Decide from the results of ``judge`` whether the history is valid under ``models``.
 
     The consistency models must be given by their full names, not by aliases.
@@ -353,7 +353,7 @@ def _strength(kinds: Iterable[str]) -> int:
     return min(len(implied_by(model)) for kind in kinds for model in RULES_OUT[kind])
 
 
-def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) -> Verdict:
+def _not_falsified(judgement: TransactionJudgement, models: Sequence[str], summary: str) -> Verdict:
     columns = judgement.inferred.columns
     needed = frozenset().union(*map(implied_by, models))
     for name in judgement.undecided:
@@ -397,7 +397,7 @@ def _observed(columns: TxnColumns) -> Observations:
     return Observations(used=used, what="reads that revealed state")
 
 
-def _summary(judgement: Judgement) -> str:
+def _summary(judgement: TransactionJudgement) -> str:
     if not judgement.ruled_out:
         return ""
     weakest = levels_broken(weakest_of(judgement.ruled_out))

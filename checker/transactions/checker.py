@@ -16,7 +16,7 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:
-    from hearsay.checker.transactions.check import Judgement
+    from hearsay.checker.transactions.check import TransactionJudgement
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class TransactionChecker:
             assumed=self.assumed,
         )
 
-    def judgement(self, history: History, budget: Budget) -> Judgement:
+    def judgement(self, history: History, budget: Budget) -> TransactionJudgement:
         """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
         from hearsay.checker.transactions.check import columns_of, judge  # noqa: PLC0415  Slow.
 

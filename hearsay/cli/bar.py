@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from rich import progress as bars
+from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formats.source import sources_of
-from hearsay.library.progress import Progress
+from hearsay.library.progress import CheckProgress
 
 
-class ProgressBar(Progress):
+class ProgressBar(CheckProgress):
     """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
     def __init__(self, path: Path | None, explaining: str) -> None:
         self._explaining = explaining
-        self.progress = bars.Progress(
-            bars.TextColumn("{task.description}", markup=False),
-            bars.BarColumn(),
-            bars.TimeElapsedColumn(),
+        self.progress = Progress(
+            TextColumn("{task.description}", markup=False),
+            BarColumn(),
+            TimeElapsedColumn(),
             console=Terminal(stderr=True),
             transient=True,
         )

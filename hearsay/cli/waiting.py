@@ -9,7 +9,7 @@ from pathlib import Path
 from threading import Timer
 from typing import Final
 
-from hearsay.library.progress import Progress
+from hearsay.library.progress import CheckProgress
 
 PATIENCE_S: Final = 1.0
 """Seconds before the progress bar appears; shorter work needs none."""
@@ -18,7 +18,7 @@ EXPLAINING: Final = "Invalid; searching for the smallest evidence"
 
 
 @contextmanager
-def waiting(path: Path | None = None) -> Iterator[Progress]:
+def waiting(path: Path | None = None) -> Iterator[CheckProgress]:
     """Show a progress bar while the context lasts, if standard error is a terminal.
 
     ``path`` is the history file that is read, if any.
@@ -44,7 +44,7 @@ def waiting(path: Path | None = None) -> Iterator[Progress]:
             bar.progress.stop()
 
 
-class _Lines(Progress):
+class _Lines(CheckProgress):
     """The listener for a file or pipe. It only says the verdict, if the evidence takes long."""
 
     def __init__(self) -> None:

@@ -11,6 +11,7 @@ import msgspec
 
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
+from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
@@ -61,6 +62,7 @@ class CheckOptions:
         model: A stock model, or "FILE.py:NAME"; never together with ``workload``.
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
             another tool such as Maelstrom.  A user's is FILE.py:NAME, or the workload itself.
+        checkers: Functions that judge, too; or alone, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
         condition: "linearizable", or a weaker condition; ``None`` if the user named none.
@@ -73,6 +75,7 @@ class CheckOptions:
 
     model: str | None = None
     workload: str | Workload | None = None
+    checkers: tuple[CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
     condition: str | None = None
@@ -171,6 +174,15 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
     if asked.staleness_max_seconds is not None and not is_bound:
         raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
     journaled = "" if opened is None else opened.workload
+    if asked.checkers:
+        others = replace(asked, checkers=())
+        spec = CheckSpec(name="checkers", codec=UserCalls.of(*asked.checkers), checkers=())
+        if journaled or asked.model or asked.workload:
+            spec = check_spec_of(others, opened)
+        elif others != NOTHING_ASKED:
+            raise BadInput("checkers: the other options for judging need a model or a workload")
+        more = checkers_for(asked.checkers, beside=spec.checkers)
+        return replace(spec, checkers=(*spec.checkers, *more))
     workload: Any = getattr(asked.workload, "name", asked.workload)
     name = workload or asked.model or journaled or DEFAULT_MODEL
     # Some names belong to both a model and a workload.

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import UNSET
 
 from hearsay.checker.base import Budget, Model
+from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import (
@@ -30,7 +31,6 @@ from hearsay.files import replace_file
 from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.in_memory import are_entries, read_items
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
 from hearsay.histories.formats.times import UNTIMED, unit_note
@@ -38,6 +38,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.histories.op import Op
 from hearsay.histories.time_units import UNITS
+from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.check_spec import (
     NOTHING_ASKED,
     UNKNOWN,
@@ -49,7 +50,7 @@ from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judgement import Judgement
-from hearsay.library.progress import CHECK_SECONDS, Progress, budget_of
+from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number, not_one_of
 from hearsay.loading import name_of, naming
 from hearsay.runs.target import history_file
@@ -69,6 +70,7 @@ def check(
     *,
     model: str | Model[Any] | type[Model[Any]] | None = None,
     workload: str | Workload | type[Workload] | None = None,
+    checkers: Iterable[CheckerFunction] = (),
     options: Mapping[str, object] | Sequence[str] = (),
     initial: object = UNSET,
     condition: str | None = None,
@@ -85,7 +87,7 @@ def check(
     draw: str | PathLike[str] | None = None,
     store: str | PathLike[str] = "runs",
     command: str = "",
-    progress: Progress | None = None,
+    progress: CheckProgress | None = None,
 ) -> Judgement:
     """Judge a history, and return a verdict that is true only if the history is valid.
 
@@ -126,7 +128,9 @@ def check(
             `hearsay models`, "FILE.py:NAME", or a `Model` or its class.  The default is the
             workload of a run, or else "cas-register".
         workload: The workload whose checkers judge instead; it is given like `model`.
-        options: The options of that workload, as for `--option`.
+        checkers: Functions that take the `History` and yield its anomalies (see `Anomaly`).  They
+            judge in addition to a model or a workload, or else alone.
+        options: The options of the workload, as for `--option`.
         initial: The contents of the objects at the beginning: one value for all, a dict by key,
             `None` if they were empty, or "unknown" to accept whatever was read first.
         condition: "linearizable", "sequential", "regular", "safe", "monotonic-reads" or
@@ -160,6 +164,7 @@ def check(
     asked = CheckOptions(
         model=name_of(model, Model, "model"),
         workload=_name_of_workload(workload),
+        checkers=_functions(checkers),
         options=_settings(options),
         initial=_as_typed(initial),
         condition=condition,
@@ -169,53 +174,38 @@ def check(
         sequential_keys=sequential_keys,
         linearizable_keys=linearizable_keys,
     )
-    progress, renamed, file = progress or Progress(), _Renamed(rename or {}), None
+    progress = progress or CheckProgress()
     budget = budget_of(seconds, progress)
-    if isinstance(history, str | PathLike):
-        file = history_file(str(history), Path(store))
-        if file is None:
-            from hearsay.library.judged_run import judge_run
-            from hearsay.runs.store import RunStore
+    source = _source_of(history, Path(store))
+    if isinstance(source, str):
+        from hearsay.library.judged_run import judge_run, own_workload_of
+        from hearsay.runs.store import RunStore
 
-            runs = RunStore(Path(store))
-            run = runs.find(str(history))
-            if asked == NOTHING_ASKED and not (format or time_unit or rename or draw):
-                judged = judge_run(runs, run, budget, writes=report is not False)
-                return (
-                    _with_report(judged, report) if isinstance(report, str | PathLike) else judged
-                )
-            file = run.journal
-        opened = opening_of(file)
-        read = partial(read_history, file, format=format, progress=progress.read)
+        runs = RunStore(Path(store))
+        run = runs.find(source)
+        if asked == NOTHING_ASKED and not (format or time_unit or rename or draw):
+            judged = judge_run(runs, run, budget, writes=report is not False)
+            return _with_report(judged, report) if isinstance(report, str | PathLike) else judged
+        if asked.model is None and asked.workload is None:
+            asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
+        source = run.journal
+    if isinstance(source, Path):
+        name, spec = str(source), check_spec_of(asked, opening_of(source))
+        read = partial(read_history, source, format=format, progress=progress.read)
     else:
-        items = _listed(history)
-        opened = None if are_entries(items) else Opened()
-        read = partial(read_items, items)
-    spec = check_spec_of(asked, opened)
+        name, spec = "history", check_spec_of(asked, None if are_entries(source) else Opened())
+        read = partial(read_items, source)
     if draw is not None and not _is_of_transactions(spec):
         raise BadInput(f"--draw works only for transactions, and {spec.name} has none")
-    name = "the history" if file is None else str(file)
-    reading = _read(name, partial(read, rename=renamed, time_unit=time_unit), renamed, spec)
-    budget = replace(budget, bytes_max=budget.bytes_max // jobs)
+    reading = _read(name, partial(read, time_unit=time_unit), rename or {}, spec)
     progress.judging(len(reading.history.ops))
+    budget = replace(budget, bytes_max=budget.bytes_max // jobs)
     judgement = replace(_judge(name, reading, asked, spec, budget), command=command)
     if draw is not None:
         _draw_cycles(spec, judgement.history, replace(budget, explaining=None), Path(draw))
     if report is True:
-        report = "report.html" if file is None else f"{file}.report.html"
+        report = f"{name}.report.html"
     return _with_report(judgement, report) if report else judgement
-
-
-class _Renamed(dict[str, str]):
-    """Maps old function names to new ones; ``unused`` holds the old names never looked up."""
-
-    def __init__(self, renamed: Mapping[str, str]) -> None:
-        super().__init__(renamed)
-        self.unused = set(renamed)
-
-    def get(self, name: str, default: str) -> str:  # type: ignore[override]  # Always given a default.
-        self.unused.discard(name)
-        return super().get(name, default)
 
 
 def _require_sane(
@@ -235,6 +225,13 @@ def _name_of_workload(workload: object) -> str | None:
     from hearsay.workloads.base import Workload
 
     return name_of(workload, Workload, "workload")
+
+
+def _functions(checkers: Any) -> tuple[CheckerFunction, ...]:
+    functions = tuple(checkers) if isinstance(checkers, Iterable) else (checkers,)
+    if not all(map(callable, functions)):
+        raise BadInput(f"checkers: {checkers!r:.60} is not a list of functions")
+    return functions
 
 
 def _settings(options: Mapping[str, object] | Sequence[str]) -> tuple[str, ...]:
@@ -257,7 +254,10 @@ def _as_typed(initial: object) -> str | None:
         raise BadInput(f"--initial: {error}") from error
 
 
-def _listed(history: object) -> History | Sequence[object]:
+def _source_of(history: object, store: Path) -> Path | str | History | Sequence[object]:
+    """Return the file, the name of the run, or the operations that ``history`` stands for."""
+    if isinstance(history, str | PathLike):
+        return history_file(str(history), store) or str(history)
     if isinstance(history, History):
         return history
     if isinstance(history, Mapping | bytes) or not isinstance(history, Iterable):
@@ -267,10 +267,24 @@ def _listed(history: object) -> History | Sequence[object]:
     return list(history)
 
 
+class _Renamed(dict[str, str]):
+    """Maps old function names to new ones; ``unused`` holds the old names never looked up."""
+
+    def __init__(self, renamed: Mapping[str, str]) -> None:
+        super().__init__(renamed)
+        self.unused = set(renamed)
+
+    def get(self, name: str, default: str) -> str:  # type: ignore[override]  # Always given a default.
+        self.unused.discard(name)
+        return super().get(name, default)
+
+
 def _read(
-    path: str, read: Callable[[Codec], Reading], renamed: _Renamed, spec: CheckSpec
+    path: str, read: Callable[..., Reading], rename: Mapping[str, str], spec: CheckSpec
 ) -> Reading:
     """Read a history as ``spec`` says.  If its calls do not fit, the error suggests options."""
+    renamed = _Renamed(rename)
+    read = partial(read, rename=renamed)
     try:
         reading = read(spec.codec)
     except MalformedHistory as error:
@@ -304,7 +318,7 @@ def _judge(
     is_beginning_given = asked.initial is not None or _is_written(spec, verdicts)
     return Judgement(
         verdicts=verdicts,
-        history=history,
+        history=restore_calls(history, spec.own_model, *asked.checkers),
         events=reading.events,
         notes=_remarks(verdicts, reading, is_beginning_given=is_beginning_given),
         warnings=() if reading.torn is None else (f"{path}: {reading.torn}",),

@@ -11,11 +11,14 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
 from hearsay.library.judgement import Judgement
 from hearsay.report.from_run import Stored, store_verdict
 from hearsay.runs.options import RunOptions
+from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:
     from hearsay.live.run import Incomplete
@@ -96,7 +99,7 @@ def judge_run(
     stored = store_verdict(store, run, analysis) if writes else Stored(analysis=analysis)
     return JudgedRun(
         verdicts=stored.analysis.verdicts,
-        history=analysis.history,
+        history=restore_calls(analysis.history, workload_of(analysis.record.options)),
         events=analysis.events,
         warnings=analysis.warnings,
         command=analysis.record.command,
@@ -106,3 +109,9 @@ def judge_run(
         directory=run,
         unsaved=stored.unsaved,
     )
+
+
+def own_workload_of(run: RunDirectory) -> Workload | None:
+    """Return the workload of a run if it is a user's, which the journal alone cannot load."""
+    options = run.read_record().options
+    return workload_of(options) if options.workload_place else None

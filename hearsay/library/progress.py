@@ -12,7 +12,7 @@ EVIDENCE_SECONDS: Final = 10.0
 """The time for making the evidence of a violation smaller, once the verdict is certain."""
 
 
-class Progress:
+class CheckProgress:
     """A listener that is told how far a check has come.  This one shows nothing."""
 
     def read(self, size: int) -> None:
@@ -25,7 +25,7 @@ class Progress:
         """Note that the history is invalid, and that small evidence is being searched for."""
 
 
-def budget_of(seconds: float, progress: Progress) -> Budget:
+def budget_of(seconds: float, progress: CheckProgress) -> Budget:
     """Return a budget of ``seconds`` from now; the search for evidence gets time of its own."""
 
     def explaining() -> Deadline:

@@ -24,7 +24,7 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import Nanos
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judged_run import JudgedRun, judge_run
-from hearsay.library.progress import CHECK_SECONDS, Progress, budget_of
+from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number
 from hearsay.live.executor import Watcher
 from hearsay.live.run import run_live
@@ -36,6 +36,7 @@ from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.systems.file import prepare, with_defaults
+from hearsay.systems.interface.settings import options_of
 from hearsay.systems.interface.system import System
 from hearsay.wall_clock import RunClock, fresh_seed
 from hearsay.workloads.base import Workload
@@ -53,9 +54,9 @@ class RunWatcher:
         del options, run, now
         return nullcontext(_Nobody())
 
-    def checking(self) -> AbstractContextManager[Progress]:
+    def checking(self) -> AbstractContextManager[CheckProgress]:
         """Return the context in which the run is judged."""
-        return nullcontext(Progress())
+        return nullcontext(CheckProgress())
 
     def unjudged(self, run: RunDirectory) -> None:
         """Note that Ctrl-C came before the verdict was stored."""
@@ -123,6 +124,8 @@ def run(
     if isinstance(options.get("schedule"), PathLike):
         options["schedule"] = str(options["schedule"])
     given = read_options(with_defaults(options))
+    if isinstance(system, System):
+        given["settings"] = _settings_of(system) | given.get("settings", {})
     first = live_options(given.pop("seed", fresh_seed()), given)
     kept: JudgedRun | None = None
     for seed in range(first.seed, first.seed + repeat):
@@ -190,6 +193,12 @@ def make_run(
     judged = replace(judged, incomplete=incomplete)
     watcher.judged(judged)
     return judged
+
+
+def _settings_of(system: System) -> dict[str, str]:
+    """Return the options that are set on the instance, so that the run's command repeats them."""
+    values = {name: vars(system).get(name) for name in options_of(system)}
+    return {name: str(it) for name, it in values.items() if type(it) in {bool, int, float, str}}
 
 
 def _complete(work: Coroutine[Any, Any, Answer]) -> Answer:

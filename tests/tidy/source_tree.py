@@ -16,6 +16,7 @@ PACKAGES = (
     "nemesis",
     "workloads",
     "benchmarks",
+    "examples",
     "protos",
     "tests",
 )
@@ -54,7 +55,7 @@ def relative(path: Path) -> str:
 
 def module_name(path: Path) -> str:
     parts = path.relative_to(ROOT).with_suffix("").parts
-    if parts[0] not in {"benchmarks", "hearsay", "noxfile", "tests"}:
+    if parts[0] not in {"benchmarks", "examples", "hearsay", "noxfile", "tests"}:
         parts = ("hearsay", *parts)
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 

@@ -47,7 +47,7 @@ EXEMPT = {
     ("hearsay/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
 }
 # Files in these folders are self-contained, like a user's, so they may repeat class names.
-MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "hearsay/systems/bundled/")
+MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "examples/", "hearsay/systems/bundled/")
 
 
 def _dotted(node: ast.expr) -> str:

@@ -75,6 +75,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     | frozenset({"distributed", "pyarrow"}),
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     "hearsay.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
+    "examples": frozenset({"hearsay"}),
     "hearsay.kernel_cache": frozenset({"numba"}),
     "hearsay.pytest_plugin": frozenset({"hearsay", "pytest"}),
     "hearsay.lab.cluster.calls": frozenset(
@@ -131,6 +132,7 @@ PURE_STANDARD_LIBRARY = frozenset(
 # The only modules that may touch sockets, files, clocks or processes.
 IMPURE = (
     "benchmarks",
+    "examples",
     "hearsay.histories.journal",
     "hearsay.histories.formats",
     "hearsay.nemesis.proxy",

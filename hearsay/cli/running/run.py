@@ -23,7 +23,7 @@ from hearsay.cli.waiting import waiting
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.op import Nanos
 from hearsay.library.judged_run import JudgedRun
-from hearsay.library.progress import Progress
+from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, run
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
@@ -108,9 +108,9 @@ class TerminalWatcher(RunWatcher):
         meanwhile.print(f"seed {options.seed}, run {run.path}")
         return StatusLine(meanwhile, options, now)
 
-    def checking(self) -> AbstractContextManager[Progress]:
+    def checking(self) -> AbstractContextManager[CheckProgress]:
         if self.quiet:
-            return nullcontext(Progress())
+            return nullcontext(CheckProgress())
         self.console.print("checking ...", style="dim")
         return waiting()
 

@@ -14,7 +14,7 @@ from functools import partial
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import IMPLIES, implied_by, ruled_out_by
-from hearsay.checker.transactions.check import Judgement, check, columns_of, judge
+from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
@@ -78,7 +78,9 @@ _DEFINITIONS: dict[str, Callable[[History], bool | None]] = {
 }
 
 
-def judged(history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS) -> Judgement:
+def judged(
+    history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS
+) -> TransactionJudgement:
     workload = "append" if lists else "wr"
     return judge(columns_of(history, workload), workload, models, Budget())
 

@@ -1,0 +1,138 @@
+"""``hearsay.run`` takes a system as an object, from anywhere, and returns the run."""
+
+from __future__ import annotations
+
+import signal
+from contextlib import nullcontext
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import hearsay
+from hearsay import BadInput
+from hearsay.library import run as library
+from hearsay.library.progress import CheckProgress
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory
+from tests.hearsay.cli.inspecting.test_check import journal
+from tests.processes import ROOT, python
+
+NOTEBOOK = """
+import asyncio, sys
+from dataclasses import dataclass
+import hearsay
+from examples.run import Client, Store
+
+@dataclass(frozen=True)
+class Swap(hearsay.Call):
+    value: int
+
+class Cell(hearsay.Model):
+    initial = None
+    def apply(self, held, call):
+        return call.value, held
+
+class Swaps(hearsay.Workload):
+    model = Cell()
+    def calls(self, rng):
+        while True:
+            yield Swap(rng.randrange(10**6))
+
+class Swapper(Client):
+    def call(self, call):
+        return hearsay.Ok((self.ask("put", "x", call.value),))
+
+class Mine(Store):
+    colour: str = "red"
+    def connect(self, node):
+        assert self.colour == "blue"
+        return Swapper(node)
+
+async def cell():
+    mine = Mine()
+    mine.colour = "blue"
+    return hearsay.run(mine, workload=Swaps(), faults=[], time=1, concurrency=3, store=sys.argv[1])
+
+run = asyncio.run(cell())
+assert run and run.verdict, run
+assert {type(op.call) for op in run.history} == {Swap}
+assert run.report.is_file() and "<iframe" in run._repr_html_()
+assert hearsay.check(run.path)
+assert not hearsay.check(run.path, checkers=[lambda history: [hearsay.Anomaly("no", "never")]])
+print(run.command)
+"""
+
+
+@pytest.mark.live
+def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) -> None:
+    command = python("-c", NOTEBOOK, tmp_path)
+    assert "--system __main__:Mine --set colour=blue" in command
+
+
+@pytest.fixture
+def stale_with_seed_2(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace live runs by journals; only that of seed 2 has a stale read."""
+
+    async def run_live(options: RunOptions, run: RunDirectory, *_: object, **__: object) -> None:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        writes = [(0, hearsay.Write("x", value), hearsay.Ok()) for value in (1, 2)]
+        seen = hearsay.Ok((1 if options.seed == 2 else 2,))
+        journal(run.journal, *writes, (1, hearsay.Read("x"), seen))
+
+    monkeypatch.setattr(library, "run_live", run_live)
+
+
+def run(store: Path, **options: Any) -> hearsay.JudgedRun:
+    return hearsay.run(ROOT / "docs/store/system.py", faults="none", store=store, **options)
+
+
+@pytest.mark.usefixtures("stale_with_seed_2")
+def test_repeat_returns_the_worst_run(tmp_path: Path) -> None:
+    worst = run(tmp_path, seed=1, repeat=3)
+    assert len(list(tmp_path.glob("register/*/run.json"))) == 3
+    assert (worst.options.seed, worst.word, bool(worst.verdict)) == (2, "invalid", False)
+    assert str(worst).endswith(f"repeat  {worst.command}")
+
+
+@pytest.mark.usefixtures("stale_with_seed_2")
+@pytest.mark.parametrize(("seed", "is_told"), [(2, True), (1, False)])
+def test_invalid_is_announced_before_the_search_for_evidence(
+    tmp_path: Path, seed: int, *, is_told: bool
+) -> None:
+    told: list[bool] = []
+
+    class Watcher(library.RunWatcher, CheckProgress):
+        def checking(self) -> nullcontext[CheckProgress]:
+            return nullcontext(self)
+
+        def explaining(self) -> None:
+            told.append(True)
+
+    run(tmp_path, seed=seed, watcher=Watcher())
+    assert bool(told) is is_told
+
+
+@pytest.mark.usefixtures("stale_with_seed_2")
+def test_run_leaves_the_programs_signal_handlers_in_place(tmp_path: Path) -> None:
+    before = signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    run(tmp_path)
+    assert signal.signal(signal.SIGTERM, before) is signal.SIG_IGN
+
+
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [
+        ({"system": object()}, "is not a hearsay.System"),
+        ({"workload": 3}, "is not a hearsay.Workload"),
+        ({"tiem": 3}, "did you mean time"),
+        ({"time": "long"}, "--time"),
+        ({"repeat": 0}, "--repeat"),
+    ],
+)
+def test_wrong_option_is_bad_input_and_makes_no_run(
+    tmp_path: Path, options: dict[str, Any], problem: str
+) -> None:
+    with pytest.raises(BadInput, match=problem):
+        hearsay.run(store=tmp_path, **options)
+    assert not list(tmp_path.iterdir())
