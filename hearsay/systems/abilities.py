@@ -72,7 +72,7 @@ def catalogue_of(system: System) -> Catalogue:
     own = {name: _kind(name, each) for name, each in methods.items()}
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **own},
-        roles=tuple(getattr(system, "roles", ())),
+        roles=tuple(system.roles),
         obstacle=obstacle,
         is_routine=is_routine,
     )

@@ -30,8 +30,6 @@ from hearsay.systems.user_code import UserThread
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape
 
 CLOSE_MAX_S: Final = 2.0
-CONNECT_MAX_S: Final = 15.0
-"""The time after which ``System.connect`` is given up.  It may outlast many calls' time-outs."""
 
 _BOOL: Final = "a bool"
 _SET: Final = "a set"
@@ -137,13 +135,14 @@ class GuardedClient:
 
     async def _connect(self) -> Failed | Raised | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+        seconds = self._system.system.connect_timeout_s
         try:
-            async with asyncio.timeout(CONNECT_MAX_S):
+            async with asyncio.timeout(seconds):
                 self._client = await self._system.connect(self._node, self._thread)
         except TimeoutError:
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
-            return Failed(f"no connection within {CONNECT_MAX_S:g} s")
+            return Failed(f"no connection within {seconds:g} s")
         except Raised as error:
             if isinstance(error.__cause__, Exception) and not error.is_mistake:
                 return Failed(f"no connection: {error.__cause__}".rstrip(": "))

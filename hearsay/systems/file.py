@@ -33,6 +33,7 @@ from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload
 
@@ -62,6 +63,7 @@ def prepare(
     require_linux()
     system = with_settings(given or load_system(options.system), options.settings)
     _require_complete(system)
+    count_nodes(system, options.nodes)
     try:
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
     except MalformedSchedule as error:
@@ -92,12 +94,13 @@ def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict
     name = chosen.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
     system = with_settings(given or load_system(name), settings_in(chosen))
+    _require_complete(system)
     wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
     workload = _workload_for(system, wanted)
     if isinstance(workload, Workload) and workload is not wanted:
         where = SYSTEMS[name].module if name in SYSTEMS else name
         workload = place_in(where, workload, is_given=given is not None)
-    return {"workload": workload, "nodes": system.default_nodes, **chosen}
+    return {"workload": workload, **chosen, "nodes": count_nodes(system, chosen.get("nodes"))}
 
 
 def _workload_for(system: System, wanted: object) -> object:
@@ -183,7 +186,7 @@ def _require_complete(system: System) -> None:
     for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
-    for attribute in ("ports", "files", "log_alarms", "refusals", "failpoints"):
+    for attribute in ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
@@ -201,6 +204,10 @@ def _require_complete(system: System) -> None:
         raise BadInput(
             f'--system: {name}.messages is {system.messages!r}, not "lines", "grpc" or a parser'
         )
+    nodes_by_role(system)
+    seconds: object = system.connect_timeout_s
+    if not isinstance(seconds, int | float) or not seconds > 0:
+        raise BadInput(f"--system: {name}.connect_timeout_s is {seconds!r}, not a positive number")
     if not system.ports:
         raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
     if any(map(_is_outside, system.files)):

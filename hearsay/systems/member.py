@@ -28,12 +28,11 @@ class Member:
         command: Sequence[str] = (),
     ) -> None:
         """Represent ``node``; if Hearsay runs it as ``process``, ``command`` is its first one."""
-        self.node: Final = node
+        self.node = node
         self.process: Final = process
         self.failpoints: Final = Failpoints(guarded, node, process)
         self._guarded = guarded
         self._command = command
-        self._starts = 0
         self._is_down = False
         self._is_paused = False
 
@@ -49,13 +48,14 @@ class Member:
         """Start the node unless it runs; raise ``ProcessFailed`` if it does not start."""
         if self.running:
             return
+        node = self.node
+        self.node = replace(node, starts=node.starts + 1)
         if self.process is None:
-            await self._guarded.start(self.node)
+            await self._guarded.start(node)
         else:
-            if self._starts:
-                now = replace(self.node, starts=self._starts, conditions=self.failpoints.conditions)
+            if node.starts:
+                now = replace(node, conditions=self.failpoints.conditions)
                 self._command = await self._guarded.command(now)
-            self._starts += 1
             await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
 

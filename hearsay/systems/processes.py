@@ -9,7 +9,7 @@ import pwd
 import random
 import shutil
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
@@ -49,6 +49,7 @@ from hearsay.systems.launcher import CANNOT
 from hearsay.systems.links import Proxied
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
+from hearsay.systems.roles import nodes_by_role
 from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import deadline_after, pause
 from hearsay.workloads.client_options import Contact
@@ -64,6 +65,9 @@ SILENCE_MAX_S: Final = 5.0
 
 READY_MAX_S: Final = 60.0
 """The time, in seconds, that a node may take from accepting connections to being ready."""
+
+LONE_START_MAX_S: Final = 5.0
+"""The seconds to wait for a restart while another node is down; it then goes on by itself."""
 
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
@@ -113,6 +117,9 @@ class UserSystem(Proxied, Machines, Operator):
         self.on_alarm: Callable[[str, str, str], None] | None = None
         self.guarded = GuardedSystem(system)
         self._directory = directory
+        self._roles = nodes_by_role(system)
+        served = [node for role in system.client_roles for node in self._roles[role]]
+        self._contacts = served or list(self.nodes)
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
@@ -121,6 +128,7 @@ class UserSystem(Proxied, Machines, Operator):
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
         self._members = {}
+        self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
         self._firewall = Firewall(self.guarded, lambda: self._direct)
@@ -170,6 +178,7 @@ class UserSystem(Proxied, Machines, Operator):
     async def __aexit__(self, *_: object) -> None:
         for task in self._watching:
             task.cancel()
+        await asyncio.gather(*map(self._stop_starting, self.nodes), return_exceptions=True)
         left = itertools.chain.from_iterable(self._unfinished.values())
         await all_of(client.close() for connections in left for client in connections.values())
         if self._is_set_up:
@@ -221,16 +230,21 @@ class UserSystem(Proxied, Machines, Operator):
 
     def _choice(self, contact: int) -> Callable[[], str]:
         """Return a function that names the node for the next call of a client."""
+        nodes = self._contacts
+        contact %= len(nodes)
         match self._contact:
             case Contact.PINNED:
-                return lambda: self.nodes[contact]
+                return lambda: nodes[contact]
             case Contact.ROAMING:
-                turns = itertools.cycle((*self.nodes[contact:], *self.nodes[:contact]))
+                turns = itertools.cycle((*nodes[contact:], *nodes[:contact]))
                 return lambda: next(turns)
             case Contact.LEADER:
-                return lambda: self._leader or self.nodes[contact]
+                return lambda: self._leader or nodes[contact]
             case _:
                 assert_never(self._contact)
+
+    def nodes_by_role(self) -> Mapping[str, Sequence[NodeId]]:
+        return self._roles
 
     async def leader(self) -> NodeId | None:
         named = await self.guarded.leader(self._direct)
@@ -247,11 +261,13 @@ class UserSystem(Proxied, Machines, Operator):
     # --- processes -------------------------------------------------------------
 
     async def kill(self, node: NodeId) -> None:
+        await self._stop_starting(node)
         await self._members[node].kill()
         self._serving.discard(node)
         await self._require_silence(node)
 
     async def terminate(self, node: NodeId) -> None:
+        await self._stop_starting(node)
         await self._members[node].terminate()
         self._serving.discard(node)
         await self._require_silence(node)
@@ -289,7 +305,7 @@ class UserSystem(Proxied, Machines, Operator):
             UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
         """
         with self._clocks.starting(nodes, is_first=not self._is_set_up):
-            await all_of(map(self._start, nodes))
+            await self._start_side_by_side(nodes)
         if self._is_set_up and len(self.nodes) == 1:
             over = deadline_after(RECOVERY_MAX_S)
             while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
@@ -298,6 +314,29 @@ class UserSystem(Proxied, Machines, Operator):
             await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
         if self._clocks.library is not None:
             await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
+
+    async def _start_side_by_side(self, nodes: Sequence[NodeId]) -> None:
+        for node in nodes:
+            if node not in self._starting or self._starting[node].done():
+                await self._stop_starting(node)
+                self._starting[node] = asyncio.create_task(self._start(node))
+        # A node may not listen before the others run.  One that stays down is restarted by a later
+        # step of the nemesis, which must therefore not wait for this one.
+        is_lone = any(node not in self._starting and not self._runs(node) for node in self.nodes)
+        starts = {node: self._starting[node] for node in nodes}
+        if starts:
+            await asyncio.wait(starts.values(), timeout=LONE_START_MAX_S if is_lone else None)
+        ended = [self._starting.pop(node) for node, start in starts.items() if start.done()]
+        await asyncio.gather(*ended)
+
+    async def _stop_starting(self, node: NodeId) -> None:
+        """Cancel the start of ``node`` if it is still going on by itself."""
+        if (start := self._starting.pop(node, None)) is not None:
+            start.cancel()
+            await asyncio.wait([start])
+            if not start.cancelled():
+                with suppress(ProcessFailed):  # The journal already says that it did not start.
+                    start.result()
 
     async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
         """Raise ``UnsupportedFault`` if LD_PRELOAD failed to load ``library`` into any node.
@@ -449,7 +488,8 @@ class UserSystem(Proxied, Machines, Operator):
         self._watching.append(in_background(watch()))
 
     async def _follow_leader(self) -> None:
-        self._leader = await self.leader() or self._leader
+        if (leader := await self.leader()) in self._contacts:
+            self._leader = leader
 
     async def _look_at_logs(self) -> None:
         self._report_alarms()
@@ -498,6 +538,8 @@ class UserSystem(Proxied, Machines, Operator):
             peers=peers,
             user=self.guarded.system.user if os.geteuid() == 0 else None,
             workload=self._workload,
+            role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
+            roles=self._roles,
         )
 
     def _shared(self, node: str, service: str) -> str:
@@ -516,7 +558,9 @@ class UserSystem(Proxied, Machines, Operator):
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"
-            node = replace(node, host=host, ports={self._services[0]: port}, prefix=prefix)
+            node = replace(
+                node, host=host, ports={self._services[0]: port}, prefix=prefix, starts=1
+            )
             self._members[name] = Member(self.guarded, node)
         # The proxies lead to these ports even while the node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.

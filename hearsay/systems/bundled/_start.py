@@ -60,7 +60,8 @@ class MySystem(System):
         # TODO: start your server.  It must stay in the foreground, listen on node.port(), and keep
         # its data in node.directory, which is also its working directory.  To name a file beside
         # this one, use Path(__file__).with_name("server.py").  The server reaches another node at
-        # node.address_of("n1").
+        # node.address_of("n1").  This method is called before every start: create files only if
+        # node.starts is 0.
         return [
             "my-server",
             *("--port", str(node.port()), "--data", str(node.directory)),

@@ -36,7 +36,10 @@ class Node:
         prefix: The prefix of every key in this run if your system is already running
             (``System.address``); otherwise "".
         workload: The name of the run's workload: "register".
-        starts: In ``System.command``, how often the node has been started before; 0 at first.
+        role: Its role, one of ``System.roles``; "" if the system has none.
+        roles: The names of the nodes of each role: ``node.roles["shard"] == ("n1", "n2")``.
+        starts: How often the node has been started so far.  In ``System.command``, 0 means that
+            this is its first start, and anything else that it is a restart.
         process: In ``System.connect``, the number of the process that needs the client.
         conditions: In ``System.command``, those of ``System.failpoints`` that hold from the start.
     """
@@ -50,7 +53,9 @@ class Node:
     user: str | None = None
     prefix: str = ""
     workload: str = ""
-    starts: int = 0
+    role: str = ""
+    roles: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    starts: int = field(default=0, compare=False)
     process: int | None = None
     conditions: tuple[MachineCondition, ...] = ()
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import abc
 from collections.abc import Awaitable, Mapping, Sequence
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
 from hearsay.histories.call import Call, Outcome
@@ -133,6 +134,12 @@ class System(abc.ABC):
         workloads: The workloads that your client understands: names of stock ones, and your own
             ``Workload`` values, as in ``("register", Names())``.  The first is the default, and
             ``--workload`` refuses other names.  If it is empty, every stock workload is allowed.
+        roles: The number of nodes of each role: ``{"router": 1, "shard": 3}`` makes n0 a router and
+            n1 to n3 shards, and fixes ``--nodes``.  Your methods find it in ``node.role`` and
+            ``node.roles``, and faults can target a role.  To let ``--set`` change a number, make
+            ``roles`` a property that reads an option.
+        client_roles: The roles of the nodes to which clients connect; by default all.
+        connect_timeout_s: The seconds after which ``connect`` is given up.
         default_nodes: The number of nodes unless a run names ``--nodes``.
     """
 
@@ -150,6 +157,9 @@ class System(abc.ABC):
     outlives_removal: bool = False
     inspector: str = ""
     workloads: Sequence[str | Workload] = ()
+    roles: Mapping[str, int] = MappingProxyType({})
+    client_roles: Sequence[str] = ()
+    connect_timeout_s: float = 15.0
     default_nodes: int | None = None
 
     @property
@@ -200,7 +210,8 @@ class System(abc.ABC):
         That address belongs to a proxy in front of the node.  If this method raises an error of
         your client library or of the network, nothing was sent, and the call that needed the client
         has failed.  A call that takes longer than ``--timeout``, connecting included, is
-        indeterminate; but connecting then goes on for up to 15 s, and later calls use the client.
+        indeterminate; but connecting then goes on for up to ``connect_timeout_s``, and later calls
+        use the client.
         """
 
     def ready(self, node: Node) -> object:

@@ -393,15 +393,13 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-async def test_a_connection_that_never_comes_is_given_up(
-    monkeypatch: pytest.MonkeyPatch, is_async: bool
-) -> None:
-    monkeypatch.setattr(guarded_client, "CONNECT_MAX_S", 0.01)
+async def test_a_connection_that_never_comes_is_given_up(is_async: bool) -> None:
     user_system = SlowToConnect(is_async=is_async)
+    user_system.connect_timeout_s = 0.01
     async with guarded(user_system) as system:
         client = GuardedClient(system, NODE)
         assert await client.call(Read("x")) == Failed("no connection within 0.01 s")
-        monkeypatch.undo()
+        user_system.connect_timeout_s = 60
         blocked, user_system.may = user_system.may, threading.Event()
         user_system.may.set()
         assert await client.call(Read("x")) == Ok((1,))

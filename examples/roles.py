@@ -1,0 +1,79 @@
+"""Nodes with roles, and a first start that differs from a restart.
+
+    python examples/roles.py
+
+A router passes every request on to one shard.  Clients connect only to the router.
+"""
+
+import json
+import socket
+import sys
+from pathlib import Path
+
+from hearsay import Call, CompareAndSet, Node, Ok, Outcome, Read, System, Write, run
+
+SERVER = Path(__file__).with_name("server.py")
+ROUTER = """
+import socket, socketserver, sys
+class Relay(socketserver.StreamRequestHandler):
+    def handle(self):
+        with socket.create_connection(sys.argv[2].split(":")) as to, to.makefile("rwb", 0) as shard:
+            for line in self.rfile:
+                shard.write(line)
+                self.wfile.write(shard.readline() or sys.exit())
+socketserver.ThreadingTCPServer.allow_reuse_address = True
+socketserver.ThreadingTCPServer(("127.0.0.1", int(sys.argv[1])), Relay).serve_forever()
+"""
+
+
+class RouterClient:
+    def __init__(self, node: Node) -> None:
+        with socket.create_connection((node.host, node.port())) as connection:
+            self.lines = connection.makefile("rwb", 0)
+
+    def ask(self, *request: object) -> int | None:
+        self.lines.write(json.dumps(request).encode() + b"\n")
+        if not (answer := self.lines.readline()):
+            raise ConnectionError("the router hung up")
+        value: int | None = json.loads(answer)
+        return value
+
+    def call(self, call: Call) -> Outcome:
+        match call:
+            case Read(key=key):
+                return Ok((self.ask("get", key),))
+            case Write(key=key, value=value):
+                self.ask("put", key, value)
+                return Ok()
+            case CompareAndSet(key=key, expected=expected, replacement=replacement):
+                return Ok((self.ask("cas", key, expected, replacement),))
+            case _:
+                raise NotImplementedError(call)
+
+    def close(self) -> None:
+        self.lines.close()
+
+
+class Sharded(System):
+    roles = {"router": 1, "shard": 1}
+    client_roles = ("router",)
+
+    def command(self, node: Node) -> list[str]:
+        if node.role == "router":
+            (shard,) = node.roles["shard"]
+            return [sys.executable, "-c", ROUTER, str(node.port()), node.address_of(shard)]
+        data = node.directory / "data"
+        if node.starts == 0:  # After a kill, the shard goes on with the data that it has.
+            data.mkdir()
+        return [sys.executable, str(SERVER), str(node.port()), str(data)]
+
+    def connect(self, node: Node) -> RouterClient:
+        return RouterClient(node)
+
+
+system = Sharded()
+
+if __name__ == "__main__":
+    result = run(system, workload="register", faults="kill", time=4, seed=1)
+    print(result)
+    sys.exit(not result.verdict)

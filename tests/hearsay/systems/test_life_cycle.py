@@ -1,0 +1,133 @@
+"""First starts and restarts, nodes that wait for each other, and roles."""
+
+from __future__ import annotations
+
+import random
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hearsay import Call, Node, Ok, Outcome, Read, System
+from hearsay.errors import BadInput
+from hearsay.histories.op import ProcessId
+from hearsay.nemesis.fault import Kill
+from hearsay.nemesis.inject import heal_all, inject, undo
+from hearsay.nemesis.target import All, Role
+from hearsay.systems import processes
+from hearsay.systems.file import with_defaults
+from hearsay.systems.processes import UserSystem
+from hearsay.workloads.client_options import Contact
+
+WAITS_FOR_ALL = """
+import os, socket, sys, time
+port, *marks = sys.argv[1:]
+while not all(map(os.path.exists, marks)):
+    time.sleep(0.01)
+server = socket.create_server(("127.0.0.1", int(port)))
+while True:
+    server.accept()[0].close()
+"""
+
+
+class Telling:
+    """A client that answers with the name and role of its node."""
+
+    def __init__(self, node: Node) -> None:
+        self.node = node
+
+    def call(self, call: Call) -> Outcome:
+        del call
+        return Ok(((self.node.name, self.node.role),))
+
+    def close(self) -> None:
+        pass
+
+
+class Together(System):
+    """Its nodes listen only when all of them have been started equally often."""
+
+    def command(self, node: Node) -> list[str]:
+        marks = {name: node.directory.parent / f"{name}-{node.starts}" for name in node.members}
+        marks[node.name].touch(exist_ok=False)
+        return [sys.executable, "-Sc", WAITS_FOR_ALL, str(node.port()), *map(str, marks.values())]
+
+    def connect(self, node: Node) -> Telling:
+        return Telling(node)
+
+
+class Sharded(Together):
+    roles = {"shard": 1, "router": 2}
+    client_roles = ("router",)
+
+    def leader(self, nodes: Any) -> str:
+        (shard,) = nodes[-1].roles["shard"]
+        return str(shard)
+
+
+async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
+    async with UserSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+        await undo(await inject(Kill(All()), system, random.Random(1)), system)
+        assert await system.unreachable() is None
+        assert [node.starts for node in system._direct] == [2, 2]
+
+
+@pytest.mark.parametrize("is_killed_again", [False, True])
+async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_killed_again: bool
+) -> None:
+    monkeypatch.setattr(processes, "LONE_START_MAX_S", 0.2)
+    deaths: list[object] = []
+    async with UserSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+        system.on_death = lambda *death: deaths.append(death)
+        first, second = system.nodes
+        await system.kill(first)
+        await system.kill(second)
+        await system.start(first)
+        if is_killed_again:
+            await system.kill(first)
+            for mark in ("n0-1", "n1-2"):  # The two are now one start apart.
+                (tmp_path / mark).touch()
+        await heal_all(system)
+        assert await system.unreachable() is None
+    assert deaths == []
+
+
+@pytest.mark.parametrize("contact", Contact)
+async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: Contact) -> None:
+    async with UserSystem(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
+        await system._follow_leader()
+        answers = set()
+        for number in range(3):
+            client = system.client(ProcessId(number), number)
+            answers |= {await client.call(Read("x")) for _ in range(3)}
+            await client.close()
+        assert answers == {Ok((("n1", "router"),)), Ok((("n2", "router"),))}
+        assert (await inject(Kill(Role("shard")), system, random.Random(1))).nodes == ("n0",)
+
+
+def test_roles_fix_the_number_of_nodes() -> None:
+    system = Sharded()
+    system.roles = {"router": 1, "shard": 3}
+    assert with_defaults({}, system)["nodes"] == with_defaults({"nodes": 4}, system)["nodes"] == 4
+    assert with_defaults({"nodes": 5}, Together())["nodes"] == 5
+
+
+@pytest.mark.parametrize(
+    ("attributes", "typed", "said"),
+    [
+        ({}, {"nodes": 5}, "--nodes: .* makes 3 nodes and not 5"),
+        ({"roles": ("router", "shard")}, {}, "must give each role at least one node"),
+        ({"roles": {"router": 0}}, {}, "must give each role at least one node"),
+        ({"roles": {}}, {}, "client_roles: Wrong has no roles"),
+        ({"client_roles": ("ruoter",)}, {}, "client_roles: 'ruoter' is not one of shard, router"),
+        ({"client_roles": "router"}, {}, "needs a comma"),
+        ({"connect_timeout_s": "soon"}, {}, "connect_timeout_s is 'soon'"),
+    ],
+)
+def test_wrong_roles_and_limits_are_refused(
+    attributes: dict[str, object], typed: dict[str, int], said: str
+) -> None:
+    with pytest.raises(BadInput, match=said):
+        with_defaults(typed, type("Wrong", (Sharded,), attributes)())
