@@ -77,9 +77,9 @@ class Catalogue:
 
     def own(self, name: object) -> Custom | None:
         """Return the system's own fault of this name, with its usual target; else ``None``."""
-        if not isinstance(name, str) or name not in self.kinds:
+        if (kind := self.kinds.get(str(name).replace("_", "-"))) is None:
             return None
-        fault = faults_of(self.kinds[name].variants(SAMPLE_NODES))[0]
+        fault = faults_of(kind.variants(SAMPLE_NODES))[0]
         return fault if isinstance(fault, Custom) else None
 
     def check(self, schedule: Schedule) -> None:

@@ -21,6 +21,7 @@ from hearsay import (
     Outcome,
     Step,
     System,
+    fault,
     find_program,
     in_steps,
 )
@@ -157,6 +158,11 @@ class Etcd(System):
                 if status.get("leader") == status["header"]["member_id"]:
                     return node
         return None
+
+    @fault
+    def defragment(self, node: Node) -> None:
+        """The node rewrites its database file, and serves nobody meanwhile."""
+        Client(node).ask("maintenance/defragment", {})
 
 
 system = Etcd()

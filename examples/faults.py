@@ -1,0 +1,67 @@
+"""Two faults of a system's own: one that happens at once, and one that holds and is undone.
+
+python examples/faults.py
+hearsay faults --system examples/faults.py
+"""
+
+import json
+import socket
+import sys
+from pathlib import Path
+
+import hearsay
+from hearsay import CompareAndSet, Ok, Read, System, Write, fault
+
+
+class Client:
+    def __init__(self, node):
+        self.stream = socket.create_connection((node.host, node.port()), timeout=5).makefile("rw")
+
+    def ask(self, *words):
+        print(json.dumps(words), file=self.stream, flush=True)
+        return json.loads(self.stream.readline())
+
+    def call(self, call):
+        match call:
+            case Read(key):
+                return Ok((self.ask("get", key),))
+            case Write(key, value):
+                self.ask("put", key, value)
+                return Ok()
+            case CompareAndSet(key, expected, value):
+                return Ok((self.ask("cas", key, expected, value),))
+        raise NotImplementedError(call)
+
+    def close(self):
+        self.stream.close()
+
+
+class Store(System):
+    default_nodes = 1
+
+    def command(self, node):
+        return [sys.executable, Path(__file__).with_name("server.py"), node.port(), node.directory]
+
+    def connect(self, node):
+        return Client(node)
+
+    @fault
+    def compact(self, node):
+        """The store rewrites its log."""
+        return f"kept {Client(node).ask('compact')} keys"
+
+    @fault
+    def idle_clients(self, node):
+        """A hundred clients connect, and say nothing for a while."""
+        idle = [Client(node) for _ in range(100)]
+        yield
+        for client in idle:
+            client.close()
+
+
+system = Store()
+
+if __name__ == "__main__":
+    done = hearsay.run(system, faults="compact,idle-clients", at_once=2, time=2, seed=2)
+    print(done.verdict)
+    sys.exit(0 if done.verdict else 1)

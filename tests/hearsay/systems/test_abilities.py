@@ -1,0 +1,149 @@
+"""The kinds of faults that a system suffers follow from what it can do, its own faults included."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from hearsay import Node, System, fault
+from hearsay.errors import BadInput
+from hearsay.nemesis import schedule, toml_schedule
+from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
+from hearsay.nemesis.fault import Custom, Kill, kind_of
+from hearsay.nemesis.kinds import faults_of
+from hearsay.nemesis.plan import plan
+from hearsay.nemesis.target import AnyNode, Leader, Role
+from hearsay.system_under_test.names import SECOND, Nanos
+from hearsay.systems.abilities import catalogue_of
+from tests.hearsay.systems.test_file import Base, method, system
+from tests.nemesis.fake_system import node_names
+
+THREE = node_names(3)
+
+
+class Store(Base):
+    roles = {"router": 1, "shard": 2}  # noqa: RUF012  As users write it.
+    command = method
+
+    @fault
+    def compact(self, node: Node) -> None:
+        """The node rewrites
+        its table.
+
+        This takes a while.
+        """  # noqa: D205  As users write it.
+
+    @fault(target="router")
+    def read_only(self, node: Node) -> Iterator[None]:
+        yield
+
+
+def faults(made: System, kind: str) -> set[str]:
+    return set(map(kind_of, faults_of(catalogue_of(made).variants(kind, THREE))))
+
+
+@pytest.mark.parametrize(
+    ("methods", "kind", "expected"),
+    [
+        ("command", "outage", "kill terminate pause"),
+        ("address kill start", "outage", "kill"),
+        ("address pause resume", "rolling", "pause"),
+        ("command add_node remove_node", "membership", "remove-node"),
+        ("command transfer_leadership", "membership", "transfer-leadership"),
+        ("address cut heal", "non-transitive", "non-transitive"),
+        ("command", "disk", "fill-disk"),
+    ],
+)
+def test_a_kind_keeps_the_variants_that_are_possible(
+    methods: str, kind: str, expected: str
+) -> None:
+    assert faults(system(**dict.fromkeys(methods.split(), method)), kind) == set(expected.split())
+
+
+def test_a_missing_method_is_named() -> None:
+    with pytest.raises(ImpossiblePlan, match=r"Store needs add_node\(\) and remove_node\(\)"):
+        faults(system(command=method), "membership")
+
+
+def test_faults_that_need_a_preloaded_library_come_only_by_name() -> None:
+    made = system(command=method, files=("*.log",))
+    assert faults(made, "power") == {"lose-power"}
+    assert "lose-power" not in faults(made, "outage")
+    assert not {"power", "skew", "tear"} & {*catalogue_of(made).routine()}
+    assert "skew" in catalogue_of(system(command=method, failpoints=("clock",))).routine()
+
+
+def test_all_has_partitions_for_nodes_elsewhere_only_if_they_can_be_cut() -> None:
+    assert "partition" not in catalogue_of(system(address=method)).routine()
+    routine = catalogue_of(system(address=method, cut=method, heal=method)).routine()
+    assert {"partition", "flapping"} <= {*routine}
+    assert "slow-partition" not in routine
+
+
+def test_all_leaves_out_what_needs_more_nodes() -> None:
+    routine = catalogue_of(Store()).routine(node_names(1))
+    assert {"kill", "compact", "read-only"} <= {*routine}
+    assert "partition" not in routine
+
+
+def test_own_faults_are_planned_and_stored() -> None:
+    catalogue = catalogue_of(Store())
+    assert catalogue.kinds["compact"].summary == "The node rewrites its table"
+    kinds = ("compact", "read-only")
+    planned = plan(random.Random(0), kinds, THREE, Nanos(30 * SECOND), catalogue=catalogue)
+    assert {(step.fault, step.duration_ns > 0) for step in planned.steps[:-1]} == {
+        (Custom(AnyNode(), "compact"), False),
+        (Custom(Role("router"), "read-only"), True),
+    }
+    assert schedule.decode(schedule.encode(planned)) == planned
+    catalogue.check(planned)
+    with pytest.raises(MalformedSchedule, match="step 0: name: the system has no fault"):
+        STOCK.check(planned)
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        ('kind = "read-only"', Custom(Role("router"), "read-only")),
+        ('kind = "read_only"\ntarget = "leader"', Custom(Leader(), "read-only")),
+        ('kind = "kill"\ntarget = "role:shard"', Kill(Role("shard"))),
+        ('kind = "kill"\ntarget = "shard"', Kill(Role("shard"))),
+    ],
+)
+def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
+    read = toml_schedule.read(f"[[fault]]\nat = 1\n{lines}", THREE, catalogue_of(Store()))
+    assert read.steps[0].fault == expected
+
+
+@pytest.mark.parametrize(
+    ("lines", "said"),
+    [
+        ('kind = "compat"', "3: kind: .*compact, read-only"),
+        ('kind = "compact"\ntarget = "role:proxy"', "4: target: 'proxy' is not .*router, shard"),
+        ('kind = "compact"\nlevel = 3', "4: level: unknown field"),
+        ('kind = "remove-node"\ntarget = "any"', "3: kind: remove-node: Store needs add_node"),
+    ],
+)
+def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
+    with pytest.raises(MalformedSchedule, match=said):
+        toml_schedule.read(f"[[fault]]\nat = 1\n{lines}", THREE, catalogue_of(Store()))
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "said"),
+    [
+        ("restart", "any", "has this name"),
+        ("flip_bit", "any", "has this name"),
+        ("all", "any", "has this name"),
+        ("setup", "any", "has this name"),
+        ("compact", "boss", "target: 'boss' is not one of leader"),
+    ],
+)
+def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: str) -> None:
+    members: dict[str, Any] = {name: fault(target=target)(lambda *_: None)}
+    with pytest.raises(BadInput, match=rf"test_abilities\.py:\d+.*{said}"):
+        catalogue_of(system(command=method, **members))
