@@ -32,7 +32,6 @@ from hearsay.seeds import derive
 from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.systems.file import load_catalogue
-from hearsay.systems.interface.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import Calls, Generator, Phases, Repeat, Stagger, once
@@ -89,10 +88,8 @@ def plan_faults(
     return planned
 
 
-def live_options(seed: int, given: GivenOptions, system: System | None = None) -> RunOptions:
+def live_options(seed: int, given: GivenOptions) -> RunOptions:
     """Return the options of a live run; those that are not ``given`` have their defaults.
-
-    ``system`` is the system that they name, if it is already loaded.
 
     Raises:
         BadInput: An option is wrong; the message names the option.
@@ -100,7 +97,7 @@ def live_options(seed: int, given: GivenOptions, system: System | None = None) -
     if given.get("nodes") == 1 and "faults" not in given:
         given = {**given, "faults": FAULTS_OF_ONE_NODE}
     options = RunOptions(seed=seed, **given)
-    catalogue = load_catalogue(options, system)
+    catalogue = load_catalogue(options)
     options = apply_schedule(options, catalogue)
     check_options(options)
     checkers_of(options)

@@ -87,15 +87,16 @@ def catalogue_of(system: System) -> Catalogue:
 
 def _lacking(system: System) -> Mapping[type, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
-    lacking: dict[type, str] = {}
+    lacking: dict[type, str] = {
+        Crashable: 'has no "crash" among its failpoints',
+        DiskFaulty: 'has no "disk" among its failpoints',
+    }
     methods: dict[type, tuple[str, ...]] = {
         Reconfigurable: ("add_node", "remove_node"),
         Transferable: ("transfer_leadership",),
         LoseDisk: ("damage",),
         ReplaceNode: ("damage",),
     }
-    for capability, group in ((Crashable, "crash"), (DiskFaulty, "disk")):
-        lacking[capability] = f'has no "{group}" among its failpoints'
     if not overrides(system, "command"):
         lacking |= dict.fromkeys((Terminable, *_ON_REQUEST), "runs outside Hearsay")
         methods |= {Killable: ("kill", "start"), Pausable: ("pause", "resume")}

@@ -66,7 +66,7 @@ class Operator:
             raise Missed(f"{node} suffers {name} already")
         own = fault_methods(self.guarded.system)[name]
         answer = await self._call(own.method, own.method, *self._arguments(own.method, node))
-        if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
+        if isinstance(answer, Generator | AsyncGenerator):
             # It is held from now on, so that it is undone even if the run ends before it yields.
             self._held[name, node] = held = _Held(own.method, answer, UserThread())
             try:

@@ -26,7 +26,7 @@ THREE = node_names(3)
 
 
 class Store(Base):
-    roles = {"router": 1, "shard": 2}  # noqa: RUF012  As users write it.
+    roles = {"router": 1, "shard": 2}
     command = method
 
     @fault
@@ -35,10 +35,10 @@ class Store(Base):
         its table.
 
         This takes a while.
-        """  # noqa: D205  As users write it.
+        """
 
     @fault(target="router")
-    def read_only(self, node: Node) -> Iterator[None]:
+    def read_only(self, _: Node) -> Iterator[None]:
         yield
 
 

@@ -191,7 +191,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
         (("--system", "system.py", "--tls"), "--tls: works only with the built-in cluster"),
         (
             ("--system", "system.py", "--faults", "membership"),
-            "--faults: 'membership' is not one of ",
+            "needs add_node() and remove_node()",
         ),
     ],
 )

@@ -1,4 +1,5 @@
 """The faults that are methods of a system: its own, changes of membership, and partitions."""
+# ruff: noqa: ARG001, ARG002, ARG005  The methods of a System need not use their nodes.
 
 from __future__ import annotations
 
@@ -30,7 +31,7 @@ N0, N1 = Named((NodeId("n0"),)), Named((NodeId("n1"),))
 class Elsewhere(System):
     """Nodes that are one listening socket, and a record of what is done to them."""
 
-    roles = {"router": 1, "shard": 2}  # noqa: RUF012  As users write it.
+    roles = {"router": 1, "shard": 2}
 
     def __init__(self) -> None:
         self.server = socket.create_server(("127.0.0.1", 0))
