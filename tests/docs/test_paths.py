@@ -25,7 +25,7 @@ MADE_BY_READERS = {
 @cache
 def tree() -> tuple[str, ...]:
     """Return every file and folder below the source folders and docs; folders end in a slash."""
-    return tuple(_below([ROOT / name for name in (*PACKAGES, "docs", "campaigns")]))
+    return tuple(_below([ROOT / name for name in (*PACKAGES, "docs", "campaigns", "examples")]))
 
 
 def _below(folders: list[Path]) -> Iterator[str]:

@@ -14,11 +14,13 @@ from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Custom, Kill, kind_of
-from hearsay.nemesis.kinds import faults_of
+from hearsay.nemesis.kinds import KINDS, faults_of
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
+from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.names import SECOND, Nanos
 from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.file import load_system
 from tests.hearsay.systems.test_file import Base, method, system
 from tests.nemesis.fake_system import node_names
 
@@ -147,3 +149,9 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
     members: dict[str, Any] = {name: fault(target=target)(lambda *_: None)}
     with pytest.raises(BadInput, match=rf"test_abilities\.py:\d+.*{said}"):
         catalogue_of(system(command=method, **members))
+
+
+def test_the_built_in_cluster_earns_every_stock_fault() -> None:
+    catalogue = catalogue_of(load_system(BUILT_IN))
+    assert catalogue.suffered() == STOCK.suffered()
+    assert catalogue.routine() == KINDS
