@@ -49,8 +49,7 @@ class Inspector:
     nanoseconds on the clock of the history.
 
     Attributes:
-        directory: The directory of the run; ``nodes/n0`` in it is that of the first node.  Of a run
-            that did not fail, only the files ``*.log`` are kept after its first verdict.
+        directory: The directory of the run; ``nodes/n0`` in it is that of the first node.
         record: Its ``run.json``: ``record.options.nodes``, ``record.options.settings`` ...
         events: Its journal.
         history: The operations and faults in that journal.

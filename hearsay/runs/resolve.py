@@ -141,29 +141,11 @@ def check_options(options: RunOptions) -> None:
             f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
             " lower --rate or --time"
         )
-    if options.system != BUILT_IN:
-        _check_user_system(options)
-    elif options.settings:
-        raise BadInput(f"--set {next(iter(options.settings))}: --set works only with --system")
     if options.reads not in READS:
         raise BadInput(f"--reads: {not_one_of(options.reads, READS)}")
-    if options.bug is not None and options.bug not in (bugs := bugs_of(options.system)):
+    if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
         raise BadInput(f"--bug: {not_a_bug(options.bug, bugs)}")
     workload_of(options)
-
-
-def _check_user_system(options: RunOptions) -> None:
-    """Raise ``BadInput`` for options, such as ``--bug``, that do not work with ``--system``."""
-    built_in_only = {
-        "--bug": options.bug is not None,
-        "--tls": options.tls,
-        "--reads": options.reads != OPTIONS["reads"].default,
-        "--option retries": "retries" in options.workload_options,
-    }
-    if meant := [option for option, given in built_in_only.items() if given]:
-        raise BadInput(
-            f"{meant[0]}: works only with the built-in cluster, not with {options.system}"
-        )
 
 
 def workload_of(options: RunOptions) -> Workload:

@@ -22,7 +22,6 @@ from hearsay.judging.asked import with_promise
 from hearsay.judging.inspector import inspector_class
 from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
-from hearsay.mistakes import BUNDLED
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.schedule import Schedule
@@ -61,8 +60,7 @@ def prepare(
         EnvironmentFailure: This machine cannot make live runs.
     """
     require_linux()
-    system = with_settings(given or load_system(options.system), options.settings)
-    _require_complete(system)
+    system = _system_for(options, given)
     count_nodes(system, options.nodes)
     try:
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
@@ -79,9 +77,7 @@ def load_catalogue(options: RunOptions, given: System | None = None) -> Catalogu
     Raises:
         BadInput: The system cannot be loaded, or is incomplete.
     """
-    system = with_settings(given or load_system(options.system), options.settings)
-    _require_complete(system)
-    return catalogue_of(system)
+    return catalogue_of(_system_for(options, given))
 
 
 def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
@@ -136,9 +132,22 @@ def load_system(where: str) -> System:
     return load(where, System, "--system")
 
 
-def bundled_systems() -> Mapping[str, Path]:
-    """Return the file of each system that comes with Hearsay, by its name."""
-    return {path.stem: path for path in sorted(BUNDLED.glob("[!_]*.py"))}
+def _system_for(options: RunOptions, given: System | None) -> System:
+    """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
+    system = with_settings(given or load_system(options.system), options.settings)
+    _require_complete(system)
+    special = {
+        "--bug": options.bug is not None,
+        "--tls": options.tls,
+        "--reads": options.reads != OPTIONS["reads"].default,
+        "--option retries": "retries" in options.workload_options,
+    }
+    for flag, is_given in special.items():
+        if is_given and flag not in system.flags:
+            raise BadInput(
+                f"{flag}: works only with the built-in cluster, not with {options.system}"
+            )
+    return system
 
 
 def _inspector_of(system: System) -> str:
@@ -186,7 +195,8 @@ def _require_complete(system: System) -> None:
     for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
-    for attribute in ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles"):
+    tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
+    for attribute in tuples:
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(

@@ -12,172 +12,89 @@ from itertools import takewhile
 
 import pytest
 
+import hearsay
 from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, python_files, relative
 
-CORE = "hearsay.system_under_test.gossip_raft.core"
-PORTS = "hearsay.system_under_test.gossip_raft.ports"
-HOST = "hearsay.system_under_test.gossip_raft.host"
-NAMES = "hearsay.system_under_test.names"
-PROCESSES = "hearsay.system_under_test.processes"
-CONTROL = "hearsay.system_under_test.control"
-MACHINE = "hearsay.system_under_test.machine"
-WRONG_CLOCK = "hearsay.system_under_test.wrong_clock"
-EVIDENCE = "hearsay.system_under_test.evidence"
-TRACE = "hearsay.histories.cluster.trace"
-CONDITIONS = "hearsay.system_under_test.conditions"
-RUNTIME = "hearsay.system_under_test.gossip_raft.runtime"
-SIMULATION = "hearsay.system_under_test.gossip_raft.simulation"
-MUTANTS = "hearsay.system_under_test.gossip_raft.mutants"
-DIRECTED = "hearsay.system_under_test.gossip_raft.simulation.directed"
+SHARED = "hearsay.system_under_test"
+RAFT = f"{SHARED}.gossip_raft"
+CORE, PORTS, HOST = f"{RAFT}.core", f"{RAFT}.ports", f"{RAFT}.host"
+RUNTIME, SIMULATION, MUTANTS = f"{RAFT}.runtime", f"{RAFT}.simulation", f"{RAFT}.mutants"
+PROCESSES, OWN_PAGES = f"{SHARED}.processes", f"{SHARED}.own_pages"
+HISTORIES, CHECKER, NEMESIS = "hearsay.histories", "hearsay.checker", "hearsay.nemesis"
+WORKLOADS, PROTOS = "hearsay.workloads", "hearsay.protos"
+BUNDLED, LAB, TABLE = "hearsay.systems.bundled", "hearsay.lab", "hearsay.system_table"
+PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators")}
+GRPC = {"grpc", "google.protobuf"}
+# The pure modules at the top of system_under_test/: the words in which faults are injected.
+FAULT_INTERFACES = {
+    f"{SHARED}.{path.stem}" for path in (ROOT / "system_under_test").glob("[!_]*.py")
+} - {OWN_PAGES}
 
-# The longest prefix applies. Every package may import itself and the pure standard library.
-MAY_IMPORT: dict[str, frozenset[str]] = {
-    "hearsay.histories": frozenset({"numpy", "msgspec"}),
-    "hearsay.histories.table": frozenset({"hearsay.histories", "pandas"}),
-    "hearsay.histories.formats.syntax": frozenset(
-        {"hearsay.histories", "numpy", "msgspec", "numba"}
-    ),
-    "hearsay.checker": frozenset({"hearsay.histories", "numpy", "numba", "scipy", "networkx"}),
-    "hearsay.system_under_test": frozenset(),
-    PROCESSES: frozenset({"msgspec"}),
-    CORE: frozenset({"msgspec"}),
-    PORTS: frozenset({CORE}),
-    HOST: frozenset({CORE, PORTS}),
-    MACHINE: frozenset({NAMES, "msgspec"}),
-    WRONG_CLOCK: frozenset({NAMES, MACHINE}),
-    CONTROL: frozenset({NAMES, CONDITIONS, MACHINE}),
-    EVIDENCE: frozenset({CONDITIONS, CONTROL, "hearsay.histories.quantities"}),
-    CONDITIONS: frozenset({NAMES, "msgspec"}),
-    RUNTIME: frozenset(
-        {PROCESSES, CORE, PORTS, HOST, CONTROL, MACHINE, WRONG_CLOCK, MUTANTS, "hearsay.protos"}
-    )
-    | frozenset({"grpc", "google.protobuf", "msgspec", "starlette", "uvicorn"})
-    | frozenset({"cryptography", "grpc_health", "grpc_reflection", "prometheus_client"}),
-    SIMULATION: frozenset({CORE, PORTS, HOST, CONTROL, CONDITIONS, MACHINE, WRONG_CLOCK})
-    | frozenset({EVIDENCE, "msgspec"}),
-    MUTANTS: frozenset({CORE, PORTS, "msgspec"}),
-    DIRECTED: frozenset({CORE, PORTS, HOST, MUTANTS, "msgspec"}),
-    "hearsay.nemesis": frozenset({EVIDENCE, "hpack", "hyperframe"})
-    | frozenset({CONTROL, CONDITIONS, MACHINE, NAMES, "hearsay.histories", "msgspec"}),
-    "hearsay.workloads": frozenset({"hearsay.histories", "hearsay.checker"}),
-    "hearsay.protos": frozenset({"grpc", "grpc_tools", "google.protobuf"}),
-    "hearsay": frozenset(
-        {
-            "hearsay.histories",
-            "hearsay.checker",
-            "hearsay.system_under_test",
-            "hearsay.nemesis",
-            "hearsay.workloads",
-            "hearsay.protos",
-        }
-    )
-    | frozenset({"msgspec", "numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"})
-    | frozenset({"distributed", "pyarrow"}),
+# The longest prefix applies. All may import themselves, msgspec and the pure standard library.
+MAY_IMPORT: dict[str, set[str]] = {
+    HISTORIES: {"numpy"},
+    f"{HISTORIES}.table": {HISTORIES, "pandas"},
+    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "numba"},
+    CHECKER: {HISTORIES, "numpy", "numba", "scipy", "networkx"},
+    WORKLOADS: {HISTORIES, CHECKER},
+    NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
+    PROTOS: {*GRPC, "grpc_tools"},
+    **{name: {*FAULT_INTERFACES, f"{HISTORIES}.quantities"} for name in FAULT_INTERFACES},
+    SHARED: set(),
+    OWN_PAGES: {"starlette"},
+    PROCESSES: set(),
+    CORE: set(),
+    PORTS: {CORE},
+    HOST: {CORE, PORTS},
+    MUTANTS: {CORE, PORTS},
+    SIMULATION: {CORE, PORTS, HOST, *FAULT_INTERFACES},
+    f"{SIMULATION}.directed": {CORE, PORTS, HOST, MUTANTS},
+    RUNTIME: {CORE, PORTS, HOST, MUTANTS, PROCESSES, OWN_PAGES, PROTOS, *FAULT_INTERFACES, *GRPC}
+    | {"starlette", "uvicorn", "cryptography", "grpc_health", "grpc_reflection"}
+    | {"prometheus_client"},
+    "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"}
+    | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
-    "hearsay.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
-    "examples": frozenset({"hearsay"}),
-    "hearsay.kernel_cache": frozenset({"numba"}),
-    "hearsay.pytest_plugin": frozenset({"hearsay", "pytest"}),
-    "hearsay.lab.cluster.calls": frozenset(
-        {"hearsay.nemesis", "hearsay.protos", RUNTIME, "google.protobuf"}
-    ),
-    "benchmarks": frozenset(
-        {
-            "hearsay",
-            "hearsay.nemesis",
-            "hearsay.system_under_test",
-            "hearsay.checker",
-            "hearsay.histories",
-            "hearsay.protos",
-            "hearsay.workloads",
-        }
-    )
-    | frozenset({"grpc", "grpc_tools", "google.protobuf", "msgspec", "numpy", "pysyncobj"})
-    | frozenset({"playwright", "rich", "typer"}),
+    BUNDLED: {*PUBLIC, "psycopg", "pymysql", "redis"},
+    "examples": PUBLIC,
+    "hearsay.kernel_cache": {"numba"},
+    "hearsay.pytest_plugin": {"hearsay", "pytest"},
+    f"{LAB}.cluster.calls": {NEMESIS, PROTOS, RUNTIME, "google.protobuf"},
+    "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
+    | {"rich", "typer"},
 }
 # Hypothesis strategies are public, but code that runs without Hypothesis must not import them.
 STRATEGIES = {
-    "hearsay.histories.strategies": frozenset({"hearsay.histories"}),
-    "hearsay.nemesis.strategies": frozenset({"hearsay.nemesis", CONTROL, CONDITIONS, NAMES}),
-    f"{SIMULATION}.strategies": frozenset({SIMULATION}),
+    f"{HISTORIES}.strategies": {HISTORIES},
+    f"{NEMESIS}.strategies": {NEMESIS, *FAULT_INTERFACES},
+    f"{SIMULATION}.strategies": {SIMULATION},
 }
 MAY_IMPORT |= {name: allowed | {"hypothesis"} for name, allowed in STRATEGIES.items()}
-PURE_STANDARD_LIBRARY = frozenset(
-    {
-        *(
-            "__future__",
-            "abc",
-            "array",
-            "bisect",
-            "collections",
-            "contextlib",
-            "copy",
-            "dataclasses",
-        ),
-        *(
-            "enum",
-            "fractions",
-            "functools",
-            "graphlib",
-            "hashlib",
-            "heapq",
-            "html",
-            "itertools",
-            "json",
-            "math",
-        ),
-        *("operator", "random", "re", "string", "struct", "textwrap", "tomllib", "types", "typing"),
-    }
-)
-# The only modules that may touch sockets, files, clocks or processes.
-IMPURE = (
-    "benchmarks",
-    "examples",
-    "hearsay.histories.journal",
-    "hearsay.histories.formats",
-    "hearsay.nemesis.proxy",
-    RUNTIME,
-    PROCESSES,
-    "hearsay",
-    "hearsay.protos",
-)
-PURE_INSIDE_HARNESS = (
-    "hearsay.driver.driver",
-    "hearsay.driver.effects",
-    "hearsay.seeds",
-)
-# These otherwise pure modules may import modules by name, or read a file that the caller names.
-SHELL_LIBRARY = {
-    "hearsay": frozenset({"importlib"}),
-    "hearsay.histories.errors": frozenset({"pathlib"}),
-    "hearsay.workloads.catalogue": frozenset({"importlib"}),
-}
 
-LAB = "hearsay.lab"
-TABLE = "hearsay.system_table"
-# What belongs to the built-in cluster, and who may know it.
-BUILT_IN = (
-    "hearsay.system_under_test.gossip_raft",
-    LAB,
-    "hearsay.protos",
-    "grpc",
-    "google.protobuf",
+PURE_STANDARD_LIBRARY = {
+    *("__future__", "abc", "array", "bisect", "collections", "contextlib", "copy"),
+    *("dataclasses", "enum", "fractions", "functools", "graphlib", "hashlib", "heapq", "html"),
+    *("inspect", "itertools", "json", "math", "operator", "random", "re", "string", "struct"),
+    *("textwrap", "tomllib", "types", "typing"),
+}
+# These touch no sockets, files, clocks or processes, except for their parts in ``IMPURE``.
+PURE = (
+    *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, SHARED),
+    *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.seeds"),
 )
-INSIDERS = ("hearsay.system_under_test", LAB, "hearsay.protos", "benchmarks")
+IMPURE = (f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{NEMESIS}.proxy", RUNTIME, PROCESSES)
+# These otherwise pure modules may import modules by name, or read a file that the caller names.
+SHELL_LIBRARY = {f"{HISTORIES}.errors": {"pathlib"}, f"{WORKLOADS}.catalogue": {"importlib"}}
+
+# What belongs to the built-in cluster, and who may import it. Others go through ``TABLE``.
+BUILT_IN = (RAFT, LAB, PROTOS, *GRPC)
+INSIDERS = (RAFT, LAB, PROTOS, "benchmarks")
+BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*")
+
 # The rooms of hearsay/, from the bottom up: each may import those before it.
 ROOMS = (
-    "runs",
-    "judging",
-    "systems",
-    "driver",
-    "live",
-    "report",
-    "export",
-    "library",
-    "campaign",
-    "web",
-    "cli",
-    "lab",
+    *("runs", "judging", "systems", "driver", "live", "shrinking", "report", "export"),
+    *("library", "campaign", "web", "cli", "lab"),
 )
 
 
@@ -187,14 +104,14 @@ def _under(name: str, prefix: str) -> bool:
 
 def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     rule = max((p for p in MAY_IMPORT if _under(module, p)), key=len)
-    allowed = MAY_IMPORT[rule] | {rule} | PURE_STANDARD_LIBRARY
-    if _under(module, "hearsay.system_under_test"):
+    allowed = MAY_IMPORT[rule] | {rule, "msgspec"} | PURE_STANDARD_LIBRARY
+    if _under(module, SHARED):
         # The format of traces is the one thing that nodes share with their checkers.
-        allowed |= {NAMES, TRACE}
+        allowed |= {f"{SHARED}.names", f"{HISTORIES}.cluster.trace"}
     else:
         allowed |= {"hearsay.mistakes"}  # Whoever calls a user's code must be able to blame it.
-    allowed |= SHELL_LIBRARY.get(module, frozenset())
-    if any(_under(module, p) for p in IMPURE) and module not in PURE_INSIDE_HARNESS:
+    allowed |= SHELL_LIBRARY.get(module, set())
+    if any(_under(module, p) for p in IMPURE) or not any(_under(module, p) for p in PURE):
         allowed |= sys.stdlib_module_names
     for line, target in imports(found):
         if target.startswith("."):
@@ -224,11 +141,8 @@ def _back_doors(module: str, tree: ast.AST) -> Iterator[str]:
         if any(_under(target, name) for name in BUILT_IN):
             yield f"{line}: {target}"
     for node in found if module != TABLE else ():
-        if isinstance(node, ast.Constant) and _BY_NAME.fullmatch(str(node.value)):
+        if isinstance(node, ast.Constant) and BY_NAME.fullmatch(str(node.value)):
             yield f"{node.lineno}: {node.value!r}"
-
-
-_BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*")
 
 
 def test_only_the_table_of_systems_leads_to_the_built_in_cluster() -> None:

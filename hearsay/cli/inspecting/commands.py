@@ -300,7 +300,7 @@ def systems(
     ] = None,
     json: JsonOption = False,
 ) -> None:
-    """List the databases that Hearsay knows, or describe one.
+    """List the systems that come with Hearsay, or describe one.
 
     'hearsay run --system NAME' tests one.
     """

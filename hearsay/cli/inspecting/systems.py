@@ -7,6 +7,7 @@ import json
 import shlex
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from importlib.util import find_spec
 from pathlib import Path
 
 from hearsay.cli.inspecting.catalogues import print_columns
@@ -14,7 +15,8 @@ from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
 from hearsay.mistakes import BUNDLED
-from hearsay.systems.file import bundled_systems
+from hearsay.system_table import SYSTEMS
+from hearsay.systems.interface.system import System
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,17 +51,25 @@ def about(name: str) -> About:
     Raises:
         BadInput: No system has that name.
     """
-    if name not in bundled_systems():
-        raise BadInput(not_one_of(name, bundled_systems()))
-    tree = ast.parse(bundled_systems()[name].read_text(encoding="utf-8"))
+    tree = ast.parse(file_of(name).read_text(encoding="utf-8"))
     options = {
         line.target.id: _values(line.annotation, line.value)
         for kind in tree.body
         if isinstance(kind, ast.ClassDef)
         for line in kind.body
         if isinstance(line, ast.AnnAssign) and isinstance(line.target, ast.Name) and line.value
+        if not hasattr(System, line.target.id)
     }
     return About(name, (ast.get_docstring(tree) or "").strip(), options)
+
+
+def file_of(name: str) -> Path:
+    """Return the file that describes a system; raise ``BadInput`` if none has that name."""
+    if name not in SYSTEMS:
+        raise BadInput(not_one_of(name, SYSTEMS))
+    spec = find_spec(SYSTEMS[name].module)
+    assert spec is not None
+    return Path(str(spec.origin))
 
 
 def _values(kind: ast.expr, default: ast.expr) -> tuple[str, ...]:
@@ -77,21 +87,20 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     Raises:
         BadInput: No system has that name.
     """
-    known = [about(each) for each in ([name] if name else bundled_systems())]
+    known = [about(each) for each in ([name] if name else SYSTEMS)]
     if as_json:
         print(json.dumps([asdict(one) for one in known], indent=2))
     elif name is None:
         print_columns([(one.name, one.settings, one.summary) for one in known])
     else:
         print(known[0].text)
-        print("\nOptions (--set NAME=VALUE) with their values, the default first:\n")
-        print_columns(
-            [(option, ", ".join(known[0].options[option])) for option in known[0].options]
-        )
+        if options := known[0].options:
+            print("\nOptions (--set NAME=VALUE) with their values, the default first:\n")
+            print_columns([(option, ", ".join(values)) for option, values in options.items()])
         print()
         if "hearsay run" not in known[0].text:
             print(f"To test it:    hearsay run --system {name}")
-        print(f"To change it:  hearsay systems {name} --copy my_{name}.py")
+        print(f"To change it:  hearsay systems {name} --copy my_{name.replace('-', '_')}.py")
     return ExitCode.VALID
 
 
@@ -102,10 +111,8 @@ def copy_system(name: str | None, to: Path) -> ExitCode:
         BadInput: No system has that name, or there is such a file already.
     """
     if name is None:
-        raise BadInput(f"--copy: name the system to copy: {', '.join(bundled_systems())}")
-    if name not in bundled_systems():
-        raise BadInput(not_one_of(name, bundled_systems()))
-    return _write(bundled_systems()[name], to)
+        raise BadInput(f"--copy: name the system to copy: {', '.join(SYSTEMS)}")
+    return _write(file_of(name), to)
 
 
 def write_start(to: Path) -> ExitCode:

@@ -1,4 +1,7 @@
-"""The built-in gossip-Raft cluster, described to Hearsay as any other system is."""
+"""The built-in cluster: Raft in which followers pull entries; the default system.
+
+It is described to Hearsay as any other system is.  Its options are --bug, --tls and --reads.
+"""
 
 from __future__ import annotations
 
@@ -62,6 +65,7 @@ class GossipRaft(System):
     inspector = SYSTEMS[BUILT_IN].inspector
     grace_ms = GRACE_MS
     interleaves_transactions = False
+    flags = ("--bug", "--tls", "--reads", "--option retries")
 
     def for_run(self, options: RunOptions) -> Self:
         run = copy.copy(self)

@@ -129,8 +129,11 @@ class System(abc.ABC):
             clients send them in bursts, to make them conflict.
         outlives_removal: True if a node's process goes on after ``remove_node``, so that its exit
             is a crash then, too.
+        flags: Which of "--bug", "--tls", "--reads" and "--option retries" your system obeys, by
+            reading the options in ``for_run``.  A run refuses the others.
         inspector: The name of your ``Inspector``, which checks and explains a run by the files of
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
+            With one, the nodes' files are kept even if a run is valid.
         workloads: The workloads that your client understands: names of stock ones, and your own
             ``Workload`` values, as in ``("register", Names())``.  The first is the default, and
             ``--workload`` refuses other names.  If it is empty, every stock workload is allowed.
@@ -155,6 +158,7 @@ class System(abc.ABC):
     grace_ms: int = 0
     interleaves_transactions: bool = True
     outlives_removal: bool = False
+    flags: Sequence[str] = ()
     inspector: str = ""
     workloads: Sequence[str | Workload] = ()
     roles: Mapping[str, int] = MappingProxyType({})

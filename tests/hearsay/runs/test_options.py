@@ -139,10 +139,6 @@ def test_options_that_are_given_come_before_those_of_another_tool() -> None:
             RunOptions(seed=1, workload_options={"retries": "ever"}),
             "--option: retries: 'ever' is not one of",
         ),
-        (
-            RunOptions(seed=1, system="mine.py", workload_options={"retries": "none"}),
-            "--option retries: works only with the built-in cluster",
-        ),
     ],
 )
 def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem: str) -> None:

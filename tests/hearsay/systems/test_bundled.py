@@ -9,8 +9,8 @@ import pytest
 
 from hearsay import Node
 from hearsay.errors import BadInput
-from hearsay.mistakes import Raised, in_time
-from hearsay.systems.file import bundled_systems, load_system
+from hearsay.mistakes import BUNDLED, Raised, in_time
+from hearsay.systems.file import load_system
 from hearsay.systems.interface import programs
 from hearsay.systems.interface.settings import with_settings
 
@@ -38,8 +38,9 @@ def node(directory: Path) -> Node:
 
 
 def test_every_file_is_short() -> None:
-    assert set(bundled_systems()) == {*PACKAGES, "maelstrom"}
-    for path in bundled_systems().values():
+    paths = list(BUNDLED.glob("[!_]*.py"))
+    assert {path.stem for path in paths} == {*PACKAGES, "maelstrom"}
+    for path in paths:
         assert len(path.read_text(encoding="utf-8").splitlines()) <= LINES_MAX, path
 
 

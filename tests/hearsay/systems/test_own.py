@@ -189,6 +189,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
             "--bug: works only with the built-in cluster",
         ),
         (("--system", "system.py", "--tls"), "--tls: works only with the built-in cluster"),
+        (("--system", "system.py", "--option", "retries=none"), "--option retries: works only"),
         (
             ("--system", "system.py", "--faults", "membership"),
             "needs add_node() and remove_node()",

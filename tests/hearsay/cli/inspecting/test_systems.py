@@ -6,25 +6,25 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.cli.inspecting.systems import about, copy_system, show_systems, write_start
+from hearsay.cli.inspecting.systems import about, copy_system, file_of, show_systems, write_start
 from hearsay.errors import BadInput
-from hearsay.systems.file import bundled_systems, load_system
+from hearsay.system_table import SYSTEMS
+from hearsay.systems.file import load_system
 
 
 def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture[str]) -> None:
     show_systems(None, as_json=False)
     lines = capsys.readouterr().out.splitlines()
-    assert [line.partition(" ")[0] for line in lines] == list(bundled_systems())
+    assert [line.partition(" ")[0] for line in lines] == list(SYSTEMS)
     assert "reads=linearizable|serializable" in lines[0]
-    assert all(
-        about(name).summary in line for name, line in zip(bundled_systems(), lines, strict=True)
-    )
+    assert "gossip-raft" in lines[-1]
+    assert all(about(name).summary in line for name, line in zip(SYSTEMS, lines, strict=True))
 
 
 def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> None:
     copy = tmp_path / "my_etcd.py"
     copy_system("etcd", copy)
-    assert copy.read_text() == bundled_systems()["etcd"].read_text()
+    assert copy.read_text() == file_of("etcd").read_text()
     assert type(load_system(str(copy))).__name__ == "Etcd"
     copy.write_text("mine")
     with pytest.raises(BadInput, match="already exists"):

@@ -1,0 +1,71 @@
+"""An inspector reads the nodes' own files, and adds what it finds there to the verdict.
+
+python examples/inspector.py
+"""
+
+import asyncio
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from hearsay import Anomaly, CompareAndSet, Inspector, Invalid, Ok, Read, System, Write, run
+
+
+class Client:
+    def __init__(self, reader, writer):
+        self.reader, self.writer = reader, writer
+
+    async def call(self, call):
+        match call:
+            case Read(key=key):
+                return Ok((await self.ask("get", key),))
+            case Write(key=key, value=value):
+                await self.ask("put", key, value)
+                return Ok()
+            case CompareAndSet(key=key, expected=expected, replacement=replacement):
+                return Ok((await self.ask("cas", key, expected, replacement),))
+        raise NotImplementedError(call)
+
+    async def ask(self, *request):
+        self.writer.write(json.dumps(request).encode() + b"\n")
+        return json.loads(await self.reader.readline())
+
+    async def close(self):
+        self.writer.close()
+
+
+class Logs(Inspector):
+    """No answer shows whether a write reached the log, as long as the node stays up."""
+
+    def check(self, budget):
+        log = (self.directory / "nodes" / "n0" / "store.log").read_text().splitlines()
+        missing = tuple(
+            Anomaly("unlogged-write", "the write was acknowledged, but is not in the log", ops=[op])
+            for op in self.history.ops
+            if isinstance(op.call, Write)
+            and isinstance(op.outcome, Ok)
+            and json.dumps([op.call.key, op.call.value]) not in log
+        )
+        return {"log": Invalid(missing)} if missing else {}
+
+
+class Store(System):
+    inspector = "inspector.py:Logs"
+    default_nodes = 1
+
+    def command(self, node):
+        server = Path(__file__).with_name("server.py")
+        return [sys.executable, str(server), str(node.port()), str(node.directory)]
+
+    async def connect(self, node):
+        return Client(*await asyncio.open_connection(node.host, node.port()))
+
+
+system = Store()
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as store:
+        done = run(system, faults="none", time=1, store=store)
+    print(done)
+    sys.exit(done.exit_code)
