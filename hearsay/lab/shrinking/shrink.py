@@ -29,6 +29,7 @@ from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.schedule import Timed
+from hearsay.shrinking.simpler_steps import certain, simpler_calls, simpler_faults
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 
@@ -269,10 +270,10 @@ class Shrinking:
         faults = simpler.faults_of(self.best)
         simulated = self._run(self.best)
         began = {e.fault: e for e in simulated.events if isinstance(e, FaultBegan)}
-        if self.fails(simpler.with_faults(self.best, simpler.certain(faults, began))):
+        if self.fails(simpler.with_faults(self.best, certain(faults, began))):
             return
         for number, event in began.items() if len(faults) <= FEW_STEPS // 3 else ():
-            one = simpler.certain(simpler.faults_of(self.best), {number: event})
+            one = certain(simpler.faults_of(self.best), {number: event})
             self.fails(simpler.with_faults(self.best, one))
 
     def _drop_faults(self) -> None:
@@ -334,7 +335,7 @@ class Shrinking:
         def variants(plan: Plan) -> Iterator[Plan]:
             faults = simpler.faults_of(plan)
             for number, step in enumerate(faults):
-                for fault in simpler.simpler_faults(step.fault):
+                for fault in simpler_faults(step.fault):
                     one = replace(step, fault=fault)
                     yield simpler.with_faults(plan, (*faults[:number], one, *faults[number + 1 :]))
 
@@ -344,7 +345,7 @@ class Shrinking:
         def variants(plan: Plan) -> Iterator[Plan]:
             calls = simpler.calls_of(plan)
             for number, scripted in enumerate(calls):
-                for call in simpler.simpler_calls(scripted.call):
+                for call in simpler_calls(scripted.call):
                     one = dataclasses.replace(scripted, call=call)
                     yield simpler.with_calls(plan, (*calls[:number], one, *calls[number + 1 :]))
 

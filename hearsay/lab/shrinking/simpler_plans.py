@@ -3,49 +3,24 @@
 from __future__ import annotations
 
 import dataclasses
-import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import count
 from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
-from hearsay.histories.call import Call, CompareAndSet, Txn, Write
-from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.call import Txn
 from hearsay.histories.op import Nanos
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (
-    BumpClock,
-    CrashAt,
-    DriftClock,
-    Fault,
-    FlipBit,
-    Halves,
-    Impair,
-    Isolate,
-    Kill,
-    LoseDisk,
-    LosePower,
-    LossyLinks,
-    OneWay,
-    RemoveNode,
-    ReplaceNode,
-    SkewClock,
-    SlowDisk,
-    SlowLinks,
-    StrobeClock,
-    TearLog,
-    Terminate,
     kind_of,
 )
-from hearsay.nemesis.faults.network import CUT, Partition
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
+from hearsay.shrinking.simpler_steps import retarget
 from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import RpcFault
-from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
@@ -57,9 +32,6 @@ from hearsay.workloads.options import Setting
 
 QUICKLY: Final = 10 * SECOND
 """A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
-
-_CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
-"""Matches one cut link, such as "n0 -x-> n1", in the output of ``describe_cuts``."""
 
 VALUES: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
@@ -244,7 +216,9 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
 
     options = replace(plan.options, nodes=nodes)
     fewer = dataclasses.replace(_with_world(plan, nodes=nodes), options=options)
-    return with_faults(fewer, (replace(s, fault=_aimed(s.fault, renamed)) for s in faults_of(plan)))
+    return with_faults(
+        fewer, (replace(s, fault=retarget(s.fault, renamed)) for s in faults_of(plan))
+    )
 
 
 def fewer_workers(plan: Plan) -> Iterator[Plan]:
@@ -285,18 +259,6 @@ def plain_names(plan: Plan) -> Plan:
 
     calls = [dataclasses.replace(c, call=named(c.call)) for c in calls_of(plan)]
     return with_calls(plan, calls)
-
-
-def simpler_calls(call: Call) -> Iterator[Call]:
-    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
-    match call:
-        case CompareAndSet(key=key, replacement=value):
-            yield Write(key, value)
-        case Txn(micro=micro) if len(micro) > 1:
-            for number in reversed(range(len(micro))):
-                yield replace(call, micro=(*micro[:number], *micro[number + 1 :]))
-        case _:
-            pass
 
 
 # --- the world -----------------------------------------------------------------------------
@@ -344,114 +306,3 @@ def calmer(plan: Plan) -> Iterator[Plan]:
 def _steady(world: WorldOptions) -> DiskOptions:
     """Return a disk on which every sync takes two milliseconds. Crashes affect it as before."""
     return dataclasses.replace(world.disk, sync_min_ns=2 * MS, sync_max_ns=2 * MS, hiccup=0.0)
-
-
-# --- faults --------------------------------------------------------------------------------
-
-
-def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
-    """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
-
-    The argument ``began`` maps the index of a fault to its ``FaultBegan`` event in the journal.
-    """
-    return tuple(
-        replace(step, fault=_named(step.fault, began[number])) if number in began else step
-        for number, step in enumerate(faults)
-    )
-
-
-def _named(fault: Fault, began: FaultBegan) -> Fault:
-    hit = Named(tuple(names.NodeId(node) for node in began.nodes))
-    match fault:
-        case Halves():
-            return Isolate(hit)
-        case OneWay():
-            cuts = _CUT.findall(began.detail)
-            ends = (dict.fromkeys(names.NodeId(cut[end]) for cut in cuts) for end in (0, 1))
-            return OneWay(*(Named(tuple(nodes)) for nodes in ends)) if cuts else fault
-        case _:
-            return _aimed(fault, lambda _: hit)
-
-
-def _aimed(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
-    """Return the same fault with ``aim`` applied to its targets."""
-    match fault:
-        case OneWay(source=source, dest=dest):
-            return OneWay(aim(source), aim(dest))
-        case _ if hasattr(fault, "target"):
-            aimed: Fault = replace(fault, target=aim(fault.target))
-            return aimed
-        case _:
-            return fault
-
-
-def simpler_faults(fault: Fault) -> Iterator[Fault]:
-    """Yield faults that do less or are easier to describe, the simplest first."""
-    match fault:
-        case LosePower(target=target, torn=torn):
-            yield Kill(target)
-            if torn:
-                yield LosePower(target)
-        case Terminate(target=target) | TearLog(target=target):
-            yield Kill(target)
-        case ReplaceNode(target=target):
-            yield Kill(target)
-            yield LoseDisk(target)
-            yield RemoveNode(target)
-        case FlipBit(target=target) | LoseDisk(target=target):
-            yield Kill(target)
-            yield LosePower(target)
-        case CrashAt(target=target, moment=moment, count=count):
-            yield Kill(target)
-            if count > 1:
-                yield CrashAt(target, moment, 1)
-                yield CrashAt(target, moment, count // 2)
-            if moment is Moment.ANY:
-                yield CrashAt(target, Moment.PERSIST, 1)
-        case LossyLinks():
-            yield from _less_lossy(fault)
-        case Impair(what=RpcFault() as rpc_fault) if rpc_fault.probability < 1:
-            certain = replace(rpc_fault, probability=1.0)
-            yield replace(fault, what=certain)
-        case Partition(how=how) if how != CUT:
-            yield replace(fault, how=CUT)
-        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
-            if jitter:
-                yield SlowLinks(target, latency)
-            yield from (
-                SlowLinks(target, names.Nanos(ns), jitter) for ns in _rounder(latency, jitter)
-            )
-        case SlowDisk(target=target, latency_ns=latency):
-            yield from (SlowDisk(target, names.Nanos(ns)) for ns in _rounder(latency, 1))
-        case BumpClock(target=target, offset_ns=offset):
-            sign = 1 if offset > 0 else -1
-            yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
-        case SkewClock(target=target, offset_ns=offset):
-            yield BumpClock(target, offset)
-        case StrobeClock(target=target, offset_ns=offset):
-            yield BumpClock(target, offset)
-            yield SkewClock(target, offset)
-        case DriftClock(target=target, ppm=ppm) if ppm % 1_000:
-            yield DriftClock(target, round(ppm, -3))
-        case _:
-            pass
-
-
-def _less_lossy(fault: LossyLinks) -> Iterator[LossyLinks]:
-    names = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
-    if len(names) > 1:
-        yield from (replace(fault, **{name: 0.0}) for name in names)
-    for name in names:
-        if getattr(fault, name) < 1.0:
-            yield replace(fault, **{name: 1.0})  # A probability of 1 is the simplest.
-
-
-def _rounder(time: int, least: int) -> Iterator[int]:
-    """Yield ``time`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
-
-    Skip results that are zero, less than ``least``, or equal to ``time``.
-    """
-    for unit in (SECOND, 100 * MS, 10 * MS, MS):
-        near = (time + unit // 2) // unit * unit
-        if near >= max(least, 1) and time % unit:
-            yield near

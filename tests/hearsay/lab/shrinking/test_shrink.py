@@ -38,7 +38,6 @@ from hearsay.lab.shrinking.simpler_plans import (
     plain_names,
     round_times,
     scripts,
-    simpler_faults,
     with_calls,
     with_faults,
     with_nodes,
@@ -49,6 +48,7 @@ from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named
 from hearsay.runs.options import RunOptions
+from hearsay.shrinking.simpler_steps import simpler_faults
 from hearsay.system_under_test import names
 from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind, Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
