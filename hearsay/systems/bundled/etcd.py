@@ -14,18 +14,24 @@ from typing import Any, Literal
 
 from hearsay import (
     STEP_WORKLOADS,
+    Acquire,
     Call,
     Failed,
     Node,
     Ok,
     Outcome,
+    Poll,
+    Read,
+    Release,
+    Send,
     Step,
     System,
+    Txn,
+    Write,
     fault,
     find_program,
     in_steps,
 )
-from hearsay.histories.call import Acquire, Poll, Read, Release, Send, Txn, Write
 
 
 def encode(value: object) -> str:

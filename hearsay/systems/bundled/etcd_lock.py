@@ -9,8 +9,7 @@ the write of a client that has lost its lock.
 from time import sleep
 from typing import Any
 
-from hearsay import STEP_WORKLOADS, Call, Node, Outcome
-from hearsay.histories.call import Read
+from hearsay import STEP_WORKLOADS, Call, Node, Outcome, Read
 from hearsay.systems.bundled import etcd
 
 WORK_S = 0.05
