@@ -107,7 +107,7 @@ def _owner(release: Release) -> int:
     return release.owner
 
 
-class Lock(KeyedWorkload):
+class LockWorkload(KeyedWorkload):
     """Acquisitions, each followed by its release."""
 
     name = "lock"
@@ -132,4 +132,4 @@ class Lock(KeyedWorkload):
         return once(Acquire("final", "final"))
 
 
-WORKLOAD: Final = Lock()
+WORKLOAD: Final = LockWorkload()

@@ -26,7 +26,7 @@ from hearsay.workloads.keyed import Key
 from hearsay.workloads.options import option
 
 
-class Watch(Kafka):
+class WatchWorkload(Kafka):
     """Transactions that write events, and watches."""
 
     name = "watch"
@@ -53,4 +53,4 @@ class Watch(Kafka):
         return Txn(key.name, tuple(Send(key.name, first + event) for event in range(count)))
 
 
-WORKLOAD: Final = Watch()
+WORKLOAD: Final = WatchWorkload()

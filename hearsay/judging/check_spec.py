@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -39,9 +39,6 @@ from hearsay.loading import load, names_code
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PEERS, PeerTest, meant_by
 
-if TYPE_CHECKING:
-    from hearsay.workloads.base import Workload
-
 DEFAULT_MODEL: Final = "cas-register"
 LINEARIZABLE: Final = "linearizable"
 CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition))
@@ -61,7 +58,7 @@ class CheckOptions:
     Attributes:
         model: A stock model, or "FILE.py:NAME"; never together with ``workload``.
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
-            another tool such as Maelstrom.  A user's is FILE.py:NAME, or the workload itself.
+            another tool such as Maelstrom.  A user's is FILE.py:NAME.
         checkers: Functions that judge, too; or alone, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
@@ -74,7 +71,7 @@ class CheckOptions:
     """
 
     model: str | None = None
-    workload: str | Workload | None = None
+    workload: str | None = None
     checkers: tuple[CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
@@ -183,8 +180,7 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
             raise BadInput("checkers: the other options for judging need a model or a workload")
         more = checkers_for(asked.checkers, beside=spec.checkers)
         return replace(spec, checkers=(*spec.checkers, *more))
-    workload: Any = getattr(asked.workload, "name", asked.workload)
-    name = workload or asked.model or journaled or DEFAULT_MODEL
+    name = asked.workload or asked.model or journaled or DEFAULT_MODEL
     # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)
     is_code = asked.model is not None and names_code(asked.model)
@@ -310,12 +306,12 @@ def _each(jobs: int) -> Each:
 
 def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
-    from hearsay.user_workloads import load_workload, place_of  # noqa: PLC0415
+    from hearsay.user_workloads import load_workload  # noqa: PLC0415
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
     place = None if opened is None else opened.workload_place or None
-    if asked.workload is not None and (asked.workload != name or names_code(name)):
-        chosen = load_workload(place_of(asked.workload))
+    if asked.workload is not None and names_code(name):
+        chosen = load_workload(name)
         peer = PeerTest(chosen.name)
         is_run = opened is not None and opened.workload == chosen.name
     elif place is not None and asked.workload is None and asked.model is None:

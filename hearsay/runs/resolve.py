@@ -17,7 +17,7 @@ from hearsay.loading import names_code
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
 from hearsay.system_table import BUILT_IN, bugs_of
-from hearsay.user_workloads import load_workload, place_of
+from hearsay.user_workloads import absolute, load_workload
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, clients, settings, workload
 from hearsay.workloads.client_options import ClientOptions
@@ -55,8 +55,8 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         peer = meant_by(chosen, is_foreign=False)
         given["workload"] = chosen = peer.workload
         preset = peer.settings
-    elif chosen is not None:
-        given["workload_place"] = place_of(chosen)
+    elif isinstance(chosen, str):
+        given["workload_place"] = absolute(chosen)
         chosen = load_workload(given["workload_place"], settings_in(typed))
         given["workload"] = chosen.name
     for option in OPTIONS.values():

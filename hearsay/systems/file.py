@@ -80,22 +80,22 @@ def load_catalogue(options: RunOptions, given: System | None = None) -> Catalogu
     return catalogue_of(_system_for(options, given))
 
 
-def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
+def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     """Return the options that the user gave (``typed``), plus the system's own defaults.
 
     The result always names a workload, because parsing ``--option`` depends on the workload.
-    ``given`` is the system, if it is already loaded. Raises what ``load_system`` raises.
+    Raises ``BadInput`` if the system cannot be loaded, or does not list that workload.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
     name = chosen.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
-    system = with_settings(given or load_system(name), settings_in(chosen))
+    system = with_settings(load_system(name), settings_in(chosen))
     _require_complete(system)
     wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
     workload = _workload_for(system, wanted)
-    if isinstance(workload, Workload) and workload is not wanted:
+    if isinstance(workload, Workload):
         where = SYSTEMS[name].module if name in SYSTEMS else name
-        workload = place_in(where, workload, is_given=given is not None)
+        workload = place_in(where, workload)
     return {"workload": workload, **chosen, "nodes": count_nodes(system, chosen.get("nodes"))}
 
 

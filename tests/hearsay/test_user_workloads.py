@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import random
 import re
+import socket
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -60,10 +61,7 @@ class Dispenser(System):
     answer: str = "Ok((1,))"
 
     def address(self, node):
-        return "127.0.0.1:1"
-
-    def ready(self, node):
-        return True
+        return "127.0.0.1:PORT"
 
     def connect(self, node):
         return self
@@ -79,11 +77,12 @@ system = Dispenser()
 
 
 @pytest.fixture
-def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", sys.path.copy())
-    (tmp_path / "tickets.py").write_text(SOURCE)
-    return tmp_path / "tickets.py"
+    with socket.create_server(("127.0.0.1", 0)) as node:  # Hearsay waits for an open port.
+        (tmp_path / "tickets.py").write_text(SOURCE.replace("PORT", str(node.getsockname()[1])))
+        yield tmp_path / "tickets.py"
 
 
 def options_of(**typed: object) -> RunOptions:
@@ -95,7 +94,7 @@ def run(*arguments: str) -> tuple[int, str]:
 
 
 def command(*arguments: str | Path) -> tuple[int, str]:
-    done = hearsay_here(*arguments)
+    done = hearsay_here(*arguments, cwd=Path.cwd())
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
@@ -175,7 +174,7 @@ def test_log_read_without_its_count_ends_the_run() -> None:
 
 @pytest.mark.usefixtures("file")
 def test_workloads_of_a_system_print_their_calls() -> None:
-    listed = json.loads(hearsay_here("workloads", "--system", "tickets.py", "--json").stdout)
+    listed = json.loads(command("workloads", "--system", "tickets.py", "--json")[1])
     assert [each["name"] for each in listed] == ["queue", "log", "cas-register"]
     assert listed[0]["calls"] == [{"call": "Draw()", "answer": "Ok((int,))"}]
 

@@ -7,10 +7,26 @@ from typing import Any
 import pytest
 
 from hearsay import Call, Dequeue, Poll, Put, Read, Shape, Txn, Write, freeze
+from hearsay.histories.call import Ok
+from hearsay.histories.pairing import pair
+from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import has_shape, shapes_of
+from tests.hearsay.memory_cluster import Manners, run_in_memory
 
 READ = Read("x")
+
+
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_correct_answers_have_the_declared_shapes(workload: str) -> None:
+    options = RunOptions(seed=1, workload=workload, faults=(), time_s=1, concurrency=3)
+    history, shapes = (
+        pair(run_in_memory(options, Manners())),
+        shapes_of(WORKLOADS[workload].answers),
+    )
+    assert {type(op.call) for op in history} == set(shapes)
+    for op in history:
+        assert not isinstance(op.outcome, Ok) or has_shape(shapes, op.call, op.outcome.values), op
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from hearsay.histories.call import Call
 from hearsay.histories.op import SECOND, Nanos, ProcessId
 from hearsay.limits import not_one_of
 from hearsay.loading import names_code
-from hearsay.user_workloads import load_workload, place_of, stock_name, workloads_of
+from hearsay.user_workloads import load_workload, require_complete, stock_name, workloads_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, is_stock, options
 from hearsay.workloads.generators.base import Context, Invoke
@@ -35,7 +35,7 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     """
     known = _known(system)
     if name is not None and names_code(name):
-        known = {name: load_workload(place_of(name))}
+        known = {name: load_workload(name)}
     if name is not None and name not in known:
         raise BadInput(not_one_of(name, known))
     if as_json:
@@ -63,8 +63,9 @@ def _known(system: str | None) -> dict[str, Workload]:
     for name, each in (workloads_of(load_system(system)) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
             raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")
-        is_name = isinstance(each, str)
-        known[name] = WORKLOADS[stock_name(name)] if is_name else load_workload(place_of(each))
+        known[name] = (
+            WORKLOADS[stock_name(name)] if isinstance(each, str) else require_complete(each)
+        )
     return known
 
 
