@@ -100,7 +100,7 @@ class LiveRun:
         Raises:
             UnwritableHistory: The journal cannot be written.
             OutOfControl, UserCodeFailed: A node could not be killed, paused or resumed.
-            EnvironmentFailure: The driver gave up by itself, because a generator raised.
+            EnvironmentFailure: The driver gave up by itself, because a stock generator raised.
         """
         nemesis = self._task(self._take_steps())
         self._system.on_death = self._node_died
@@ -122,7 +122,8 @@ class LiveRun:
                 call.cancel()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
-        if self._problem is not None and self._problem not in self._interrupts:
+        is_explained = self._problem in self._interrupts or self._driver.mistake is not None
+        if self._problem is not None and not is_explained:
             raise EnvironmentFailure(f"a bug in Hearsay, so there is no verdict: {self._problem}")
         return self._problem
 

@@ -158,7 +158,8 @@ def test_run_is_judged_again_by_the_file_that_it_names(
 
 def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> None:
     code, said = run("--option", "breaks=yes")
-    assert (code, bool(re.search(r"AssertionError.*tickets\.py:\d+, in calls", said))) == (2, True)
+    assert code == 2
+    assert re.search(r"AssertionError.*tickets\.py:\d+, in calls", said)
     (journal,) = file.parent.glob("runs/queue/2*/journal.jsonl")
     assert journal.read_text().count('"completed"') == 3
     assert not journal.with_name("verdict.json").exists()
@@ -186,7 +187,7 @@ def own(**members: Any) -> Workload:
 
 def hang(*_: object) -> Iterable[Any]:
     while True:
-        random.random()
+        pass
 
 
 @pytest.mark.parametrize(
