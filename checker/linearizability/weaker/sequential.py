@@ -9,7 +9,7 @@ history is sequentially consistent, and that is far easier to see.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
@@ -27,12 +27,14 @@ from hearsay.checker.base import (
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
+from hearsay.checker.models.guarded import Guarded
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
-from hearsay.histories.call import Failed, Ok
+from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
-from hearsay.histories.op import Op, ProcessId, answer_of
+from hearsay.histories.op import Op, ProcessId, answer_of, replace_fields
 
+_OPEN: Final = Indeterminate("it is not part of the evidence")
 _LOOKS_AT_CLOCK_EVERY = 256
 _STATES_AT_FIRST: Final = 20_000
 _STATES_MAX: Final = 5_000
@@ -67,10 +69,13 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
 def _refuted(
     history: History, model: Model[State], initial: Mapping[str, State], budget: Budget
 ) -> Verdict:
-    evidence = _minimal(history.ops, model, initial, budget)
-    again = _Search(evidence.ops, model, initial, budget)
+    possible = [op for op in history.ops if not isinstance(op.outcome, Failed)]
+    oracle = _Oracle(possible, model, initial, budget)
+    sources = [[] for _ in possible] if oracle.opens else _sources(possible, model)
+    evidence = Reduction(possible, sources, oracle).halve()
+    again = _Search(oracle.part({op.index for op in evidence.ops}), model, initial, budget)
     again.run()
-    return conclude((_anomaly(again, evidence),), answers_in(history))
+    return conclude((_anomaly(again, evidence, opens=oracle.opens),), answers_in(history))
 
 
 def _is_implied(history: History, model: Model[State], budget: Budget) -> bool:
@@ -158,6 +163,13 @@ class _Search(Generic[State]):
                 return None
             if len(self.seen) % _LOOKS_AT_CLOCK_EVERY == 0 and self._budget.deadline():
                 return None
+            # An op that the evidence does without may have had no effect.
+            work.extend(
+                self._settled(_At((*at.done[:number], done + 1, *at.done[number + 1 :]), at.states))
+                for number, done in enumerate(at.done)
+                if done < len(self.programs[number])
+                and self.programs[number][done].outcome is _OPEN
+            )
             work.extend(
                 self._settled(after)
                 for number in reversed(range(len(self.programs)))
@@ -236,27 +248,27 @@ class _Oracle(Generic[State]):
         self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
         self._work = 0
         self.left_open = False
+        self.opens = isinstance(model, Guarded) and not has_values(model)
+        """True if nobody knows what an op depends on, so that none can be left out altogether."""
+
+    def part(self, kept: Container[int]) -> list[Op]:
+        """Return the ops with these indices; if ``opens``, the others, too, as indeterminate."""
+        return [
+            op if op.index in kept else replace_fields(op, outcome=_OPEN)
+            for op in self._ops
+            if self.opens or op.index in kept
+        ]
 
     def is_bad(self, positions: Sequence[int]) -> bool:
-        search = _Search(
-            [self._ops[at] for at in positions], self._model, self._initial, self._budget
-        )
+        part = self.part({self._ops[at].index for at in positions})
+        search = _Search(part, self._model, self._initial, self._budget)
         answer = search.run()
-        self._work += len(positions) + len(search.seen)
+        self._work += len(part) + len(search.seen)
         self.left_open |= answer is None
         return answer is False
 
     def is_spent(self) -> bool:
         return self._work > _WORK_MAX or self._budget.deadline()
-
-
-def _minimal(
-    ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
-) -> Reduced:
-    """Shrink ``ops``, which violate sequential consistency, as far as the budget allows."""
-    possible = [op for op in ops if not isinstance(op.outcome, Failed)]
-    oracle = _Oracle(possible, model, initial, budget)
-    return Reduction(possible, _sources(possible, model), oracle).halve()
 
 
 def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
@@ -284,18 +296,19 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     ]
 
 
-def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
+def _anomaly(search: _Search[Any], evidence: Reduced, *, opens: bool) -> Anomaly:
     clock = clock_for(evidence.ops)
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
     some = f"after at most {done:,} of them," if done else "from the very start,"
+    why = ", whatever the others did" if opens else f": {some} no process can take its next step"
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
         evidence=tuple(op.index for op in evidence.ops),
         explanation=(
             f"no order of the {count:,} operations shown explains all answers and keeps the order "
-            f"of every process: {some} no process can take its next step"
+            f"of every process{why}"
         ),
         details=(
             *([] if evidence.is_minimal else [NOT_MINIMAL]),

@@ -1,0 +1,342 @@
+"""Users' models get the verdict of the definition, with sound evidence, or an error."""
+
+from __future__ import annotations
+
+import random
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from itertools import count, permutations
+from typing import Any
+
+import pytest
+
+from hearsay import Call, Choice, Inconsistent, Indeterminate, Model, Ok, Read, Write
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.weaker.conditions import (
+    Condition,
+    NoSuchCondition,
+    WeakerChecker,
+)
+from hearsay.checker.models import shortcuts
+from hearsay.checker.models.guarded import with_first_states
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.histories.history import History
+from hearsay.histories.notation import parse_history
+from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
+from hearsay.histories.values import freeze
+from hearsay.mistakes import UserCodeFailed
+from tests.checker.oracle import is_linearizable
+
+
+@dataclass(frozen=True)
+class Submit(Call):
+    job: str
+
+
+@dataclass(frozen=True)
+class Take(Call):
+    pass
+
+
+@dataclass(frozen=True)
+class Count(Call):
+    pass
+
+
+class Jobs(Model[Any]):
+    """The plain form, which brute force can use: distinct jobs, the oldest first."""
+
+    initial: Any = ()
+
+    def apply(self, jobs: Any, call: Call) -> tuple[Any, object]:
+        match call:
+            case Submit(job):
+                return (jobs, False) if job in jobs else ((*jobs, job), True)
+            case Take():
+                return jobs[1:], next(iter(jobs), None)
+            case _:
+                return jobs, len(jobs)
+
+
+class JobsInDict(Model[Any]):
+    """The same, but it changes its state, and depends on the order of a dict."""
+
+    initial: Any = {}
+
+    def apply(self, jobs: Any, call: Call) -> tuple[Any, object]:
+        if isinstance(call, Submit):
+            is_new = call.job not in jobs
+            jobs[call.job] = None
+            return jobs, is_new
+        if isinstance(call, Count):
+            return jobs, len(jobs)
+        first = next(iter(jobs), None)
+        jobs.pop(first, None)
+        return jobs, first
+
+
+@dataclass
+class Desk:
+    jobs: deque[str] = field(default_factory=deque)
+
+
+class JobsInObject(Model[Desk]):
+    initial = Desk()
+
+    def apply(self, desk: Desk, call: Call) -> tuple[Desk, object]:
+        jobs, answer = Jobs().apply(tuple(desk.jobs), call)
+        desk.jobs.clear()
+        desk.jobs += jobs
+        return desk, answer
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        return isinstance(call, Count) or outcome == Ok((False,))
+
+
+class LossyJobs(Jobs):
+    """A job may be lost when it is submitted."""
+
+    def step(self, jobs: Any, call: Call, outcome: Ok | None) -> Any:
+        after = super().step(jobs, call, outcome)
+        may_lose = isinstance(call, Submit) and not isinstance(after, Inconsistent)
+        return Choice([jobs, after]) if may_lose else after
+
+
+class AllLossyJobs(Model[frozenset[Any]]):
+    """``LossyJobs`` for brute force, which knows no ``Choice``."""
+
+    initial = frozenset({()})
+
+    def step(self, states: frozenset[Any], call: Call, outcome: Ok | None) -> Any:
+        reached: set[Any] = set()
+        for after in (LossyJobs().step(state, call, outcome) for state in states):
+            if not isinstance(after, Inconsistent):
+                reached.update(after.states if isinstance(after, Choice) else [after])
+        return frozenset(reached) or Inconsistent("no")
+
+
+def random_jobs(rng: random.Random, size: int, wrong: float) -> History:
+    """Return what four clients get from a queue that loses its first job now and then."""
+    ops: list[Op] = []
+    fresh, jobs = count(4), Jobs.initial
+    clients: list[list[Any]] = [[process] for process in range(4)]
+    for now in count():
+        if len(ops) == size and all(len(client) == 1 for client in clients):
+            break
+        match client := rng.choice(clients):
+            case [process] if len(ops) < size:
+                call = rng.choice([Submit(rng.choice("abc")), Submit("d"), Take(), Count()])
+                client.append(len(ops))
+                times: Any = {"invoked": now, "completed": FOREVER}
+                unknown = Indeterminate("timeout")
+                ops.append(Op(index=len(ops), process=process, call=call, outcome=unknown, **times))
+            case [_, at]:
+                jobs, answer = Jobs().apply(jobs[rng.random() < wrong :], ops[at].call)
+                client.append(Ok((freeze(answer),)))
+            case [process, at, outcome]:
+                is_lost = rng.random() < 1 / size
+                if not is_lost:
+                    ops[at] = replace_fields(ops[at], outcome=outcome, completed=now)
+                client[:] = [next(fresh) if is_lost else process]
+    return History.of(ops)
+
+
+def anomaly_of(verdict: Verdict) -> Anomaly:
+    assert isinstance(verdict, Invalid), verdict
+    return verdict.anomalies[0]
+
+
+def serial(*exchanges: tuple[Call, object]) -> History:
+    times: Any = [{"invoked": 2 * at, "completed": 2 * at + 1} for at in range(len(exchanges))]
+    return History.of(
+        Op(index=at, call=call, outcome=Ok((freeze(answer),)), **{"process": 0, **times[at]})
+        for at, (call, answer) in enumerate(exchanges)
+    )
+
+
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize(
+    ("model", "plain"),
+    [(Jobs, Jobs), (JobsInDict, Jobs), (JobsInObject, Jobs), (LossyJobs, AllLossyJobs)],
+)
+def test_own_models_get_the_verdict_of_brute_force(model: Any, plain: Any) -> None:
+    rng, invalid = random.Random(model.name), 0
+    for _ in range(40):
+        history = random_jobs(rng, 9, 0.3)
+        verdict = check(history, model())
+        assert isinstance(verdict, Invalid) != is_linearizable(history.ops, plain()), history
+        if isinstance(verdict, Invalid):
+            invalid += 1
+            assert not is_linearizable(_all_that_is_claimed(history, anomaly_of(verdict)), plain())
+    assert 0 < invalid < 40
+
+
+def _all_that_is_claimed(history: History, anomaly: Anomaly) -> list[Op]:
+    """Return the history with only the answers before the culprit, and those of the evidence."""
+    assert anomaly.culprit is not None
+    began, unknown = history.op(anomaly.culprit).invoked, Indeterminate("not claimed")
+    return [
+        op
+        if op.completed < began or op.index in anomaly.evidence
+        else replace_fields(op, outcome=unknown, completed=FOREVER, process=99 + op.index)
+        for op in history.ops
+    ]
+
+
+def _is_sequential(ops: Sequence[Op]) -> bool:
+    """Try all orders; those that end with the indeterminate ops stand for leaving these out."""
+    for order in permutations(ops):
+        state, left = Jobs.initial, sum(isinstance(op.outcome, Ok) for op in ops)
+        for at, op in enumerate(order):
+            state = Jobs().step(state, op.call, answer_of(op))
+            overtakes = any(o.process == op.process and precedes(o, op) for o in order[at:])
+            if overtakes or isinstance(state, Inconsistent):
+                break
+            left -= isinstance(op.outcome, Ok)
+        if not left:
+            return True
+    return False
+
+
+def test_own_models_are_sequential_as_brute_force_says() -> None:
+    rng, invalid = random.Random(1), 0
+    for _ in range(60):
+        history = random_jobs(rng, 5, 0.6)
+        verdict = WeakerChecker(JobsInDict(), Condition.SEQUENTIAL).check(history, Budget())
+        assert isinstance(verdict, Invalid) != _is_sequential(history.ops), history
+        invalid += isinstance(verdict, Invalid)
+    assert invalid
+
+
+def test_evidence_against_sequential_consistency_leaves_out_what_does_not_matter() -> None:
+    noise = [(Submit("a"), True), (Take(), "a")] * 5
+    history = serial(*noise, (Submit("b"), True), (Count(), 0))
+    verdict = WeakerChecker(Jobs(), Condition.SEQUENTIAL).check(history, Budget())
+    assert anomaly_of(verdict).evidence == (10, 11)
+
+
+def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None:
+    ops = list(random_jobs(random.Random(2), 600, 0).ops)
+    late = next(op for op in ops[550:] if op.call == Take() and isinstance(op.outcome, Ok))
+    ops[late.index] = replace_fields(late, outcome=Ok(("tmp",)))
+    anomaly = anomaly_of(check(History.of(ops), Jobs()))
+    assert anomaly.culprit == late.index
+    assert len(anomaly.evidence) == 2
+    assert "the last possible state is [" in anomaly.explanation
+    assert '"tmp"' in anomaly.headline
+
+
+def test_evidence_names_the_call_since_which_the_answer_is_impossible() -> None:
+    history = serial((Submit("a"), True), (Submit("b"), True), (Submit("c"), True), (Count(), 1))
+    assert anomaly_of(check(history, Jobs())).evidence == (1, 3)
+
+
+class Cell(Model[Any]):
+    initial: Any = 0
+
+    def apply(self, held: Any, call: Any) -> tuple[Any, object]:
+        return (call.value, None) if isinstance(call, Write) else (held, held)
+
+
+class Cells(Cell):
+    independent_keys = True
+
+
+class Register(Cells):
+    def installs(self, call: Any, _: Ok | None) -> object:
+        return call.value if isinstance(call, Write) else None
+
+    def needs(self, call: Call, outcome: Ok | None) -> object:
+        return outcome.values[0] if outcome and isinstance(call, Read) else None
+
+
+class OneRegister(CasRegister):
+    independent_keys = False
+
+
+@pytest.mark.usefixtures("both_ways")
+def test_keys_are_objects_of_their_own_only_if_the_model_says_so() -> None:
+    history = parse_history("0: write x 1 [0, 1]\n0: read y -> 1 [2, 3]")
+    for model, kind in ((Cell(), Valid), (OneRegister(), Valid), (Cells(), Invalid)):
+        assert isinstance(check(history, model), kind)
+        assert isinstance(WeakerChecker(model, Condition.SEQUENTIAL).check(history, Budget()), kind)
+    with pytest.raises(UserCodeFailed, match="needs a field key; count has none"):
+        check(serial((Count(), 1)), Cells())
+
+
+@pytest.mark.usefixtures("both_ways")
+def test_one_and_true_are_two_states_and_two_answers() -> None:
+    text = "0: write x 1 [0, 3]\n1: write x true [0, 3]\n0: read x -> {} [4, 5]"
+    for answer, kind in (("1", Valid), ("true", Valid), ("1.0", Invalid)):
+        assert isinstance(check(parse_history(text.format(answer)), Cell()), kind)
+
+
+def test_a_set_answers_a_list_in_any_order_but_without_repetition() -> None:
+    model = Cell()
+    model.initial = {1, 2}
+    assert isinstance(check(serial((Count(), [2, 1])), model), Valid)
+    assert isinstance(check(serial((Count(), [2, 1, 1])), model), Invalid)
+
+
+def test_conditions_of_registers_need_a_model_that_says_what_it_writes_and_reads() -> None:
+    text = "0: write x 1 [0, 9]\n1: read x -> 1 [1, 2]\n1: read x -> 0 [3, 4]"
+    regular = WeakerChecker(Register(), Condition.REGULAR)
+    assert isinstance(check(parse_history(text), Register()), Invalid)
+    assert isinstance(regular.check(parse_history(text), Budget()), Valid)
+    late = parse_history(f"{text}\n1: read x -> 0 [10, 11]")
+    assert isinstance(regular.check(late, Budget()), Invalid)
+    with pytest.raises(NoSuchCondition):
+        WeakerChecker(Cells(), Condition.REGULAR).check(late, Budget())
+
+
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize("condition", [None, Condition.SEQUENTIAL, Condition.REGULAR])
+def test_each_key_begins_in_the_state_that_is_given(condition: Condition | None) -> None:
+    history, model = parse_history("0: read x -> 5 [0, 1]\n0: read y -> 0 [2, 3]"), Register()
+    for contents, kind in (({"x": 5}, Valid), (5, Invalid), ({"y": 5}, Invalid)):
+        begun = with_first_states(history, model, freeze(contents))
+        if condition is None:
+            assert isinstance(check(begun, model), kind)
+        else:
+            assert isinstance(WeakerChecker(model, condition).check(begun, Budget()), kind)
+
+
+def _fails(*_: object) -> Any:
+    raise KeyError("oops")
+
+
+def _remembers(self: Any, state: int, _: Call) -> Any:
+    self.calls = getattr(self, "calls", 0) + 1
+    return state, self.calls
+
+
+MISTAKES: dict[str, dict[str, Callable[..., Any]]] = {
+    "raised KeyError: 'oops'": {"apply": _fails},
+    "raised KeyError": {"apply": lambda _, state, __: (state, 2), "describe": _fails},
+    "raised SystemExit": {"apply": lambda *_: sys.exit(0)},
+    "returned None for count, not a pair": {"apply": lambda *_: None},
+    "returned None for count, not a state": {"step": lambda *_: None},
+    "cannot be recorded": {"apply": lambda _, state, __: (state, object())},
+    "a state cannot hold a lock": {"apply": lambda *_: (threading.Lock(), 1)},
+    "gave two results": {"apply": _remembers},
+    "says that count observes only": {
+        "apply": lambda _, state, __: (state + 1, 1),
+        "observes_only": lambda *_: True,
+    },
+    "did not return within": {"apply": lambda *_: [None for _ in count() if False]},
+}
+
+
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize("problem", MISTAKES)
+def test_a_mistake_names_the_users_line(problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    if problem == "did not return within":
+        monkeypatch.setattr(shortcuts, "STEP_MAX_S", 0.1)
+    model = type("Mine", (Model,), {"initial": 0, **MISTAKES[problem]})()
+    with pytest.raises(UserCodeFailed, match=rf"Mine.*{problem}.*test_own_models\.py:\d+"):
+        check(serial((Count(), 1)), model)
