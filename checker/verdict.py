@@ -75,6 +75,8 @@ class Anomaly:
         culprit: The first operation whose answer cannot be explained.
         order: A valid order of the operations answered before the culprit; a long order is cut down
             to its last operations.
+        given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
+            answers before them".
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
     """
 
@@ -91,10 +93,16 @@ class Anomaly:
     culprit: int | None = None
     order: tuple[int, ...] = ()
     cycle: tuple[Dependency, ...] = ()
+    given: str = ""
     headline: str = ""
     diagnosis: str = ""
     rule: str = ""
     until: int | None = None
+
+    @property
+    def caption(self) -> str:
+        """Return the words that introduce the operations of ``evidence``."""
+        return f"These operations show it, given {self.given}" if self.given else "These operations alone prove it"
 
     def __post_init__(self) -> None:
         if self.ops is UNSET:

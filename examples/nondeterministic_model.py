@@ -20,17 +20,15 @@ class Cache(Model):
         return Inconsistent(f"the cache held {held!r}")
 
 
-def reads(*answers):
-    """Return a write of 1, and then a read for each answer."""
-    calls = [(Write("x", 1), hearsay.Ok()), *((Read("x"), hearsay.Ok((a,))) for a in answers)]
-    return [
-        hearsay.Op(index=at, process=0, call=call, outcome=outcome, invoked=at, completed=at + 1)
-        for at, (call, outcome) in enumerate(calls)
-    ]
-
+CALLS = [
+    {"f": "write", "key": "x", "value": 1, "start": 0.0, "end": 0.1},
+    {"f": "read", "key": "x", "result": 1, "start": 0.2, "end": 0.3},
+    {"f": "read", "key": "x", "result": None, "start": 0.4, "end": 0.5},
+]
+REMEMBERED = {"f": "read", "key": "x", "result": 1, "start": 0.6, "end": 0.7}
 
 if __name__ == "__main__":
-    assert hearsay.check(reads(1, None), model=Cache())
-    verdict = hearsay.check(reads(1, None, 1), model=Cache())  # What is forgotten stays so.
+    assert hearsay.check(CALLS, model=Cache())
+    verdict = hearsay.check([*CALLS, REMEMBERED], model=Cache())
     print(verdict)
     assert not verdict

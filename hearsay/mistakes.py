@@ -31,9 +31,9 @@ Errors that do not derive from ``Exception``, such as ``SystemExit``, count as w
 
 _NOT_USER_CODE: Final = (
     str(Path(__file__).parent),
-    *(str(Path(sysconfig.get_path(name)).resolve()) for name in ("stdlib", "purelib", "platlib")),
+    str(Path(sysconfig.get_path("stdlib")).resolve()),
 )
-"""Directories of code that the user did not write: Hearsay, Python and installed packages."""
+"""Directories of code that the user did not write, besides every site-packages."""
 
 BUNDLED: Final = Path(__file__).parent / "systems" / "bundled"
 """The directory of the bundled systems.  Error messages treat its files as user code."""
@@ -204,4 +204,7 @@ def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
 
 def _is_users(code: CodeType) -> bool:
     file = code.co_filename
-    return not file.startswith(("<", *_NOT_USER_CODE)) or Path(file).parent == BUNDLED
+    is_installed = file.startswith(("<", *_NOT_USER_CODE)) or any(
+        folder in file for folder in ("/site-packages/", "/dist-packages/")
+    )
+    return not is_installed or Path(file).parent == BUNDLED

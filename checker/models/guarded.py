@@ -17,6 +17,7 @@ from hearsay.histories.notation import describe_call
 from hearsay.histories.values import FrozenDict
 from hearsay.mistakes import UserCodeFailed, blaming, mistake_in
 
+_KNOWN_MAX: Final = 200_000
 _REPEATED_MAX: Final = 200
 """This many steps are taken once more at the end, to see that the model is pure."""
 
@@ -44,6 +45,7 @@ class Guarded(StandIn):
         super().__init__(model, frozenset())
         self._ordered = ordered
         self._observes = "observes_only" in claims
+        self._known: dict[tuple[object, int, int], tuple[object, Call, Ok | None]] = {}
         self._taken: list[tuple[Snapshot, Call, Ok | None, object]] = []
         self.initial = self._snapshot(model.initial)
         if {"installs", "needs"} <= claims:
@@ -52,17 +54,20 @@ class Guarded(StandIn):
     def step(self, state: Any, call: Call, outcome: Ok | None) -> Any:
         if isinstance(call, StoredCall):
             return self._first_state(call)
+        # The search for evidence repeats the steps of the first search, several times.
+        key = state, id(call), id(outcome)
+        if (known := self._known.get(key)) is not None:
+            return known[0]
         after = super().step(state, call, outcome)
-        if (
-            after != state
-            and not isinstance(after, Inconsistent)
-            and self.observes_only(call, outcome)
-        ):
+        is_change = self._observes and not isinstance(after, Inconsistent) and after != state
+        if is_change and self.observes_only(call, outcome):
             raise mistake_in(
                 self.model.observes_only,
                 f"{self._what} says that {describe_call(call)} observes only, but it changes the"
                 " state, or rules out some of a Choice",
             )
+        if len(self._known) < _KNOWN_MAX:
+            self._known[key] = after, call, outcome  # While they live, their ids are theirs.
         return after
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:

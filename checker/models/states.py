@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 from collections import OrderedDict, deque
-from collections.abc import Hashable
-from copy import deepcopy
+from collections.abc import Collection, Hashable, Iterable
+from copy import copy, deepcopy
 from enum import Enum
 from typing import Any, Final
 
@@ -21,9 +21,9 @@ class Snapshot:
         hides_order: True if equality ignores the order of some dict's entries.
     """
 
-    __slots__ = ("_contents", "_hash", "_is_mutable", "_state", "hides_order")
+    __slots__ = ("_contents", "_hash", "_copy", "_state", "hides_order")
 
-    def __init__(self, state: object, *, ordered: bool) -> None:
+    def __init__(self, state: Any, *, ordered: bool) -> None:
         """Take over ``state``; the order of a dict's entries counts only if ``ordered``.
 
         Raises:
@@ -32,7 +32,8 @@ class Snapshot:
         walk = _Walk(ordered=ordered)
         self._contents = walk.contents(state)
         self._hash = hash(self._contents)
-        self._is_mutable = walk.is_mutable
+        is_flat = walk.mutables == 1 and type(state) in (dict, list, set)
+        self._copy = None if not walk.mutables else copy if is_flat else deepcopy
         self._state = state
         self.hides_order = bool(walk.dicts)
 
@@ -44,10 +45,12 @@ class Snapshot:
 
     def copy(self) -> Any:
         """Return the state, for a model that may change it."""
-        return deepcopy(self._state) if self._is_mutable else self._state
+        return self._state if self._copy is None else self._copy(self._state)
 
     def reversed_copy(self) -> Any:
         """Return an equal state whose dicts have their entries in the opposite order."""
+        if self._copy is copy:
+            return dict(reversed(self._state.items()))
         state, walk = self.copy(), _Walk(ordered=False)
         walk.contents(state)
         for each in walk.dicts.values():
@@ -61,28 +64,30 @@ class _Walk:
     """One pass over a state; ``dicts`` collects, by ``id``, those whose order it ignored."""
 
     ordered: bool
-    is_mutable: bool = False
+    mutables: int = 0
     dicts: dict[int, dict[object, object]] = dataclasses.field(default_factory=dict)
 
     def contents(self, part: Any) -> Hashable:
         kind = type(part)
-        if kind in _ATOMS or isinstance(part, Enum):
+        if kind in _ATOMS:
             return kind, part  # The type tells 1 from True.
         if kind is FrozenDict:
             return identity(part)
-        if not isinstance(part, tuple | frozenset):
-            self.is_mutable = True
+        self.mutables += not isinstance(part, tuple | frozenset | Enum)
         match part:
             case tuple() | list() | deque() | bytearray():
-                return kind, *map(self.contents, part)
+                return kind, *self._each(part)
             case frozenset() | set():
-                return kind, frozenset(map(self.contents, part))
-            case dict() if self.ordered or isinstance(part, OrderedDict):
-                return kind, *map(self.contents, part.items())
+                return kind, frozenset(self._each(part))
             case dict():
+                entries = zip(self._each(part), self._each(part.values()), strict=True)
+                if self.ordered or isinstance(part, OrderedDict):
+                    return kind, *entries
                 if len(part) > 1:
                     self.dicts[id(part)] = part
-                return kind, frozenset(map(self.contents, part.items()))
+                return kind, frozenset(entries)
+            case Enum():
+                return kind, part
             case _ if dataclasses.is_dataclass(part):
                 fields = dataclasses.fields(part)
                 return kind, *(self.contents(getattr(part, field.name)) for field in fields)
@@ -95,3 +100,9 @@ class _Walk:
                     f"a state cannot hold a {kind.__name__}: build it of numbers, texts, tuples,"
                     " lists, sets, dicts and dataclasses"
                 )
+
+    def _each(self, parts: Collection[object]) -> Iterable[Hashable]:
+        kinds = list(map(type, parts))
+        if _ATOMS.issuperset(kinds):  # The same result, several times as fast.
+            return zip(kinds, parts, strict=True)
+        return map(self.contents, parts)

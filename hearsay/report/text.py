@@ -124,7 +124,7 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
         where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
         lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
     if anomaly.evidence and not _names_operations(anomaly.details):
-        lines.append("  These operations alone prove it:")
+        lines.append(f"  {anomaly.caption}:")
         proof = list(_evidence_lines(anomaly.evidence, history, room.lines))
     else:
         lines += ["  This proves it:"] if anomaly.details else []
@@ -191,7 +191,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"  (the rule: {rule})"
     names_operations = _names_operations(anomaly.details)
     if anomaly.evidence and not names_operations:
-        yield "  These operations alone prove it:"
+        yield f"  {anomaly.caption}:"
         yield from map(_shortened, _evidence_lines(anomaly.evidence, history))
     if anomaly.diagnosis:
         yield f"  Diagnosis: {anomaly.diagnosis}."

@@ -52,6 +52,7 @@ def explain_by_states(
             explanation=f"no order of the operations{where} explains all their answers; the"
             f" search for one ended at {_briefly(found.op)}",
             details=(NOT_MINIMAL,),
+            given="all other operations",
             culprit=found.op.index,
         )
     culprit = first.op
@@ -76,6 +77,7 @@ def explain_by_states(
             f" {clock(culprit.completed)} cannot follow it{given}: {end.reason}"
         ),
         details=(*(() if is_minimal else (NOT_MINIMAL,)), *prefix_lines(part, first, clock)),
+        given="the answers before them",
         culprit=culprit.index,
         order=order_of(first),
     )

@@ -306,6 +306,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced, *, opens: bool) -> Anomaly
         kind="not sequentially consistent",
         source="Lamport 1979",
         evidence=tuple(op.index for op in evidence.ops),
+        given="the calls of all other operations" if opens else "",
         explanation=(
             f"no order of the {count:,} operations shown explains all answers and keeps the order "
             f"of every process{why}"
