@@ -69,6 +69,9 @@ class Model(Generic[State]):
     changes in ``self``. A model that raises, hangs, returns something else, or gives two results
     for one call in one state is an error that names your line (exit code 2), never a verdict.
 
+    The search takes longer the more states the calls can lead to. If it gives up, the verdict is
+    inconclusive; small states, fewer clients, ``independent_keys`` and ``observes_only`` help.
+
     Every model can be checked for the condition "sequential". For "regular", "safe",
     "monotonic-reads" and "bounded-staleness" it must be a register, and say so with two methods:
     ``installs(call, outcome)`` returns the state that the call writes, whatever was there, and

@@ -102,7 +102,11 @@ class Anomaly:
     @property
     def caption(self) -> str:
         """Return the words that introduce the operations of ``evidence``."""
-        return f"These operations show it, given {self.given}" if self.given else "These operations alone prove it"
+        return (
+            f"These operations show it, given {self.given}"
+            if self.given
+            else "These operations alone prove it"
+        )
 
     def __post_init__(self) -> None:
         if self.ops is UNSET:

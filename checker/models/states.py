@@ -7,11 +7,11 @@ from collections import OrderedDict, deque
 from collections.abc import Collection, Hashable, Iterable
 from copy import copy, deepcopy
 from enum import Enum
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from hearsay.histories.values import FrozenDict, identity
 
-_ATOMS: Final = frozenset({int, str, bool, float, bytes, type(None), type})
+_ATOMS: Final = frozenset({int, str, bytes, type(None), type})
 
 
 class Snapshot:
@@ -21,7 +21,7 @@ class Snapshot:
         hides_order: True if equality ignores the order of some dict's entries.
     """
 
-    __slots__ = ("_contents", "_hash", "_copy", "_state", "hides_order")
+    __slots__ = ("_contents", "_copy", "_hash", "_state", "hides_order")
 
     def __init__(self, state: Any, *, ordered: bool) -> None:
         """Take over ``state``; the order of a dict's entries counts only if ``ordered``.
@@ -70,24 +70,24 @@ class _Walk:
     def contents(self, part: Any) -> Hashable:
         kind = type(part)
         if kind in _ATOMS:
-            return kind, part  # The type tells 1 from True.
+            return cast("Hashable", part)
         if kind is FrozenDict:
-            return identity(part)
-        self.mutables += not isinstance(part, tuple | frozenset | Enum)
+            return kind, identity(part)
+        if kind is bool or kind is float or isinstance(part, Enum):
+            return kind, part  # The type tells True from 1.
+        self.mutables += not isinstance(part, (tuple, frozenset))
         match part:
             case tuple() | list() | deque() | bytearray():
                 return kind, *self._each(part)
             case frozenset() | set():
                 return kind, frozenset(self._each(part))
             case dict():
-                entries = zip(self._each(part), self._each(part.values()), strict=True)
+                keys, values = self._each(part), self._each(part.values())
                 if self.ordered or isinstance(part, OrderedDict):
-                    return kind, *entries
+                    return kind, *keys, *values
                 if len(part) > 1:
                     self.dicts[id(part)] = part
-                return kind, frozenset(entries)
-            case Enum():
-                return kind, part
+                return kind, frozenset(zip(keys, values, strict=True))
             case _ if dataclasses.is_dataclass(part):
                 fields = dataclasses.fields(part)
                 return kind, *(self.contents(getattr(part, field.name)) for field in fields)
@@ -101,8 +101,5 @@ class _Walk:
                     " lists, sets, dicts and dataclasses"
                 )
 
-    def _each(self, parts: Collection[object]) -> Iterable[Hashable]:
-        kinds = list(map(type, parts))
-        if _ATOMS.issuperset(kinds):  # The same result, several times as fast.
-            return zip(kinds, parts, strict=True)
-        return map(self.contents, parts)
+    def _each(self, parts: Collection[Any]) -> Iterable[Hashable]:
+        return parts if _ATOMS.issuperset(map(type, parts)) else map(self.contents, parts)
