@@ -34,6 +34,7 @@ plugins:
             show_source: false
 hooks:
   - docs/hooks/databases.py
+  - docs/hooks/docstrings.py
   - docs/hooks/outside.py
   - docs/hooks/example.py
 exclude_docs: |

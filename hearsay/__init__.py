@@ -1,13 +1,11 @@
-"""Hearsay's public names: all that you need to test your own system.
+"""Find consistency bugs in replicated systems.  All public names are imported from here.
 
-* ``System``, ``Node`` and ``Client`` describe the system: start with ``help(hearsay.System)``.
-* ``Read``, ``Write``, ``CompareAndSet`` ... are the calls (``Call``) that your client is given.
-* ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes (``Outcome``) that it returns.
-* ``in_steps`` helps a database client execute a call as single reads and writes (``Step``).
-* ``find_program`` finds a database's server, or says which package has it.
-* ``MaelstromNetwork`` and ``MaelstromClient`` connect nodes that speak Maelstrom's protocol.
-* ``History`` and ``Op`` are operations that happened, which tests can build.
 * ``check`` judges a history, and ``run`` tests a system; both return a ``Judgement``.
+* ``System``, ``Node`` and ``Client`` describe your system; ``fault`` gives it faults of its own.
+* ``Read``, ``Write`` ... and your own subclasses of ``Call`` are what a client is asked to do.
+  ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes that it returns.
+* A ``Workload`` chooses the calls, perhaps with ``hearsay.generators``.  A ``Model`` says what the
+  right answers are, and a checker is a function from a ``History`` to each ``Anomaly`` in it.
 
 Each name is imported on first use, so that Hearsay's pytest plugin does not slow down unrelated
 test sessions.
@@ -21,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from hearsay.checker.base import Choice, Inconsistent, Model
     from hearsay.checker.verdict import Anomaly, Invalid
-    from hearsay.errors import BadInput, EnvironmentFailure, HarnessError, ReportError
+    from hearsay.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -93,7 +91,7 @@ __all__ = [
     "Evidence",
     "Failed",
     "GenerateId",
-    "HarnessError",
+    "HearsayError",
     "History",
     "HistoryError",
     "Inconsistent",
@@ -141,53 +139,46 @@ __all__ = [
     "run",
 ]
 
-_ELSEWHERE: Final = {
-    "Invalid": "checker.verdict",
-    "Inspector": "judging.inspector",
-    "Diagnosis": "judging.diagnosis",
-    "Messages": "judging.messages",
-    "Arrow": "judging.messages",
-    "STEP_WORKLOADS": "systems.interface.steps",
-    "Anomaly": "checker.verdict",
-    "Shape": "workloads.shapes",
-    "Workload": "workloads.base",
-    "option": "workloads.options",
-    "Evidence": "system_under_test.control",
-    "Wait": "histories.cluster.event",
-    "Multiplexed": "nemesis.proxy.messages",
-    "InnerCall": "nemesis.proxy.messages",
-    "Client": "systems.interface.system",
-    "MaelstromClient": "systems.maelstrom.client",
-    "MaelstromError": "systems.maelstrom.client",
-    "MaelstromNetwork": "systems.maelstrom.network",
-    "Node": "systems.interface.node",
-    "Step": "systems.interface.steps",
-    "System": "systems.interface.system",
-    "fault": "systems.interface.fault",
-    "find_program": "systems.interface.programs",
-    "freeze": "histories.values",
-    "in_steps": "systems.interface.steps",
-    "check": "library.check",
-    "run": "library.run",
-    "Judgement": "library.judgement",
-    "JudgedRun": "library.judged_run",
-    **dict.fromkeys(("BadInput", "EnvironmentFailure", "HarnessError", "ReportError"), "errors"),
-    **dict.fromkeys(("HistoryError", "MalformedHistory", "UnreadableHistory"), "histories.errors"),
-    "UserCodeFailed": "mistakes",
-    "Choice": "checker.base",
-    "Inconsistent": "checker.base",
-    "Model": "checker.base",
-    "History": "histories.history",
-    "Op": "histories.op",
+_MODULES: Final = {
+    "checker.base": "Choice Inconsistent Model",
+    "checker.verdict": "Anomaly Invalid",
+    "errors": "BadInput EnvironmentFailure HearsayError ReportError",
+    "histories.cluster.event": "Wait",
+    "histories.errors": "HistoryError MalformedHistory UnreadableHistory",
+    "histories.history": "History",
+    "histories.op": "Op",
+    "histories.values": "freeze",
+    "judging.diagnosis": "Diagnosis",
+    "judging.inspector": "Inspector",
+    "judging.messages": "Arrow Messages",
+    "library.check": "check",
+    "library.judged_run": "JudgedRun",
+    "library.judgement": "Judgement",
+    "library.run": "run",
+    "mistakes": "UserCodeFailed",
+    "nemesis.proxy.messages": "InnerCall Multiplexed",
+    "system_under_test.control": "Evidence",
+    "systems.interface.fault": "fault",
+    "systems.interface.node": "Node",
+    "systems.interface.programs": "find_program",
+    "systems.interface.steps": "STEP_WORKLOADS Step in_steps",
+    "systems.interface.system": "Client System",
+    "systems.maelstrom.client": "MaelstromClient MaelstromError",
+    "systems.maelstrom.network": "MaelstromNetwork",
+    "workloads.base": "Workload",
+    "workloads.options": "option",
+    "workloads.shapes": "Shape",
 }
-"""The module of each public name, except calls and outcomes, which are in ``histories.call``."""
+"""The public names in each module, except calls and outcomes, which are in ``histories.call``."""
 
 
 def __getattr__(name: str) -> Any:
+    if name == "generators":
+        return import_module(f"{__name__}.{name}")
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = getattr(import_module(f"{__name__}.{_ELSEWHERE.get(name, 'histories.call')}"), name)
-    globals()[name] = value
+    module = next((at for at, names in _MODULES.items() if name in names.split()), "histories.call")
+    globals()[name] = value = getattr(import_module(f"{__name__}.{module}"), name)
     return value
 
 

@@ -7,23 +7,23 @@ from typing import ClassVar
 from hearsay.exit_codes import ExitCode
 
 
-class HarnessError(Exception):
-    """Base class of the harness's errors.  The text is one line that a terminal can show."""
+class HearsayError(Exception):
+    """The base class of Hearsay's errors, except ``HistoryError``.  Its text is one line."""
 
     exit_code: ClassVar[ExitCode] = ExitCode.ENVIRONMENT
 
 
-class BadInput(HarnessError):
+class BadInput(HearsayError):
     """The user asked for something impossible.  The text names the option or file, and says why."""
 
     exit_code = ExitCode.BAD_INPUT
 
 
-class EnvironmentFailure(HarnessError):
+class EnvironmentFailure(HearsayError):
     """A port, a disk or a process was not available; the system under test is not to blame."""
 
     exit_code = ExitCode.ENVIRONMENT
 
 
-class ReportError(HarnessError):
+class ReportError(HearsayError):
     """The report could not be written.  The verdict of the run stands nevertheless."""

@@ -11,14 +11,14 @@ from typing import TypeVar
 
 import msgspec
 
-from hearsay.errors import BadInput, EnvironmentFailure, HarnessError
+from hearsay.errors import BadInput, EnvironmentFailure, HearsayError
 from hearsay.histories.cluster.fault_effects import rename_former_kinds
 
 Value = TypeVar("Value")
 
 
 @contextmanager
-def writing(path: Path, failure: type[HarnessError] = EnvironmentFailure) -> Iterator[None]:
+def writing(path: Path, failure: type[HearsayError] = EnvironmentFailure) -> Iterator[None]:
     """Convert an ``OSError`` to the exception class ``failure``, naming ``path``."""
     try:
         yield

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class HistoryError(Exception):
-    """The base class of all errors that this package raises."""
+    """The base class of the errors in reading or writing a history."""
 
 
 class MalformedHistory(HistoryError, ValueError):

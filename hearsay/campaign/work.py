@@ -17,7 +17,7 @@ from hearsay.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Sh
 from hearsay.campaign.simulator import simulator_of
 from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
-from hearsay.errors import EnvironmentFailure, HarnessError
+from hearsay.errors import EnvironmentFailure, HearsayError
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError
 from hearsay.library.judged_run import JudgedRun
@@ -106,7 +106,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
                 return _watch(place, bug, clock)
             case _:
                 assert_never(item)
-    except (HarnessError, HistoryError, OSError) as error:
+    except (HearsayError, HistoryError, OSError) as error:
         return failure_record(item, f"{error}", _seconds(clock))
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
         return failure_record(item, _crash(error), _seconds(clock))

@@ -6,7 +6,7 @@ import errno
 import tempfile
 import traceback
 
-from hearsay.errors import HarnessError
+from hearsay.errors import HearsayError
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError, UnwritableHistory
 
@@ -15,7 +15,7 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
     """Return the line to print to stderr, or "" for nothing, and the exit code for ``error``."""
     text = ": ".join(line.strip() for line in str(error).splitlines())
     match error:
-        case HarnessError():
+        case HearsayError():
             return f"hearsay: {text}", error.exit_code
         case UnwritableHistory():
             return f"hearsay: {text}", ExitCode.ENVIRONMENT

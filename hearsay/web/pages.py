@@ -9,7 +9,7 @@ from typing import Final
 
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
-from hearsay.errors import HarnessError
+from hearsay.errors import HearsayError
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal
@@ -65,16 +65,16 @@ def page_of(run: RunDirectory) -> RunPage:
     record, verdicts, history = None, None, None
     try:
         record = run.read_record()
-    except HarnessError as error:
+    except HearsayError as error:
         problems.append(str(error))
     try:
         verdicts = read_verdicts(run.verdict) if run.verdict.exists() else None
-    except HarnessError as error:
+    except HearsayError as error:
         problems.append(str(error))
     under_way = is_under_way(run)
     try:
         history = None if under_way else _history(run)
-    except (HistoryError, HarnessError) as error:
+    except (HistoryError, HearsayError) as error:
         problems.append(str(error))
     verdict = None if verdicts is None else combine(verdicts.values())
     return RunPage(

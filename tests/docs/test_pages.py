@@ -26,6 +26,7 @@ _BLOCK = re.compile(
     r"^(<!-- (?P<how>not tested|exit \d) -->\n)?```sh\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )
 _LINK = re.compile(r"\]\((?P<to>[^)\s]+)\)")
+_GENERATED = re.compile(r"^::: (?P<name>\S+)$", re.MULTILINE)
 _HEADING = re.compile(r"^#+ (?P<title>.*)$", re.MULTILINE)
 
 
@@ -82,8 +83,9 @@ def test_no_link_is_dead(page: Path) -> None:
         target = page.parent / to if to else page
         assert target.exists(), f"{page.name} points to {to}"
         if anchor:
-            titles = _HEADING.findall(target.read_text(encoding="utf-8"))
-            assert anchor in map(anchor_of, titles), f"{page.name} points to {found['to']}"
+            text = target.read_text(encoding="utf-8")
+            anchors = [*map(anchor_of, _HEADING.findall(text)), *_GENERATED.findall(text)]
+            assert anchor in anchors, f"{page.name} points to {found['to']}"
 
 
 def test_every_command_is_in_the_page_of_commands() -> None:

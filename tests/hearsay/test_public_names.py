@@ -1,0 +1,55 @@
+"""The public names are a promise: each one is pinned here, resolves, and is documented."""
+
+from __future__ import annotations
+
+import re
+from importlib import import_module
+
+import hearsay
+from hearsay import generators
+from tests.processes import ROOT, python
+from tests.tidy.source_tree import imports, nodes
+
+PUBLIC = """
+check run Judgement JudgedRun System Node Client fault Step in_steps STEP_WORKLOADS find_program
+Model Inconsistent Choice Workload Shape option Anomaly History Op Call freeze Outcome Ok Failed
+Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
+Acquire Release GenerateId Transfer Txn Send Poll HearsayError BadInput UserCodeFailed
+EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
+MaelstromClient MaelstromError Inspector Invalid Diagnosis Messages Arrow Evidence Wait
+Multiplexed InnerCall
+"""
+
+
+def test_public_names_are_pinned() -> None:
+    assert sorted(hearsay.__all__) == dir(hearsay) == sorted(PUBLIC.split())
+
+
+def test_type_checkers_see_the_objects_that_programs_get() -> None:
+    found = (name.rpartition(".") for _, name in imports(nodes(ROOT / "hearsay/__init__.py")))
+    static = {name: module for module, _, name in found if module.startswith("hearsay.")}
+    assert sorted(static) == dir(hearsay)
+    for name, module in static.items():
+        assert getattr(import_module(module), name) is getattr(hearsay, name)
+
+
+def test_every_public_class_and_function_has_a_docstring_of_its_own() -> None:
+    public = [getattr(module, name) for module in (hearsay, generators) for name in module.__all__]
+    # A dataclass without a docstring gets its signature as one.
+    bare = [
+        each.__name__
+        for each in public
+        if callable(each) and (not each.__doc__ or each.__doc__.startswith(f"{each.__name__}("))
+    ]
+    assert bare == []
+
+
+def test_reference_has_every_public_name() -> None:
+    page = (ROOT / "docs/reference.md").read_text(encoding="utf-8")
+    listed = re.findall(r"^::: hearsay\.(\w+)$", page, re.MULTILINE)
+    assert sorted(listed) == sorted([*hearsay.__all__, "generators"])
+
+
+def test_importing_hearsay_loads_nothing_else() -> None:
+    program = "import hearsay, sys; print([m for m in sys.modules if m.startswith('hearsay.')])"
+    assert python("-c", program).strip() == "[]"
