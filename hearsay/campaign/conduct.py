@@ -15,6 +15,7 @@ from typing import Final, Protocol
 import msgspec
 
 from hearsay.campaign.groups import Group, group_findings, to_run_again, to_shrink
+from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch
 from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
@@ -28,7 +29,6 @@ from hearsay.campaign.records import (
 from hearsay.campaign.spec import NO_CANARY, Spec, tasks_of
 from hearsay.campaign.summary import Ending, is_finished
 from hearsay.campaign.task import Task
-from hearsay.campaign.work import Item, Run, RunAgain, Shrink, Watch
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import commit

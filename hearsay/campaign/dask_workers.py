@@ -14,8 +14,9 @@ from typing import Any, Final, Self
 from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
+from hearsay.campaign.jobs import Item, WorkerSettings
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import Item, WorkerSettings, failure_record, perform
+from hearsay.campaign.work import failure_record, perform
 from hearsay.errors import EnvironmentFailure
 
 CONNECT_SECONDS: Final = 20

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from hearsay.campaign.jobs import Item, WorkerSettings
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import Item, WorkerSettings, failure_record, perform
+from hearsay.campaign.work import failure_record, perform
 from hearsay.workers import Pool
 
 

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from hearsay.checker.verdict import Verdict
 from hearsay.errors import BadInput
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.system_table import SYSTEMS
+from hearsay.system_table import BUILT_IN, SYSTEMS
 
 if TYPE_CHECKING:
+    from hearsay.campaign.jobs import Shrink, WorkerSettings
     from hearsay.campaign.task import Task
-    from hearsay.campaign.work import Shrink, WorkerSettings
     from hearsay.library.judged_run import JudgedRun
 
 
@@ -47,6 +47,11 @@ class Simulator(Protocol):
 
     def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
         """Return the verdicts on a run with a planted ``bug``, under faults likely to show it."""
+
+
+def simulator_for(task: Task) -> Simulator:
+    """Return the simulator of the task's system; raise ``BadInput`` if it has none."""
+    return simulator_of(task.given.get("system", BUILT_IN) if task.live else BUILT_IN)
 
 
 def simulator_of(system: str) -> Simulator:

@@ -33,7 +33,10 @@ from typing import Any, Final, Literal, get_origin
 from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
+from hearsay.campaign.jobs import CampaignBudget
+from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
+from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
 from hearsay.histories.misfit import Field
 from hearsay.limits import LIMITS, not_a_bug, seeds_of
@@ -41,7 +44,7 @@ from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.resolve import read_options
 from hearsay.runs.toml_file import TomlFile
 from hearsay.system_table import BUILT_IN, bugs_of
-from hearsay.systems.file import with_defaults
+from hearsay.systems.file import prepare, with_defaults
 
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
@@ -89,27 +92,6 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     seeds: str | Fresh
 
 
-class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Limits on the time and the number of runs that a campaign may spend.
-
-    Attributes:
-        seconds: The time limit of the whole campaign: no run begins that would not end by then, and
-            some of the time is reserved for looking into failures. ``None`` means no limit.
-        task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
-        check_seconds: The time limit of the checks of one run.
-        shrink_seconds: CPU time for shrinking one run from each group of similar failures.
-        groups: At most this many groups are shrunk.
-        reruns: The number of times that a failing live run is repeated, to see how often it fails.
-    """
-
-    seconds: float | None = None
-    task_seconds: float = 600.0
-    check_seconds: float = 120.0
-    shrink_seconds: float = 60.0
-    groups: int = 20
-    reruns: int = 3
-
-
 class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The contents of a campaign file.
 
@@ -146,7 +128,7 @@ def read_spec(path: Path) -> tuple[Spec, str]:
         try:
             for given in combinations(matrix):
                 systems.add(given.get("system", BUILT_IN))
-                Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)).check()
+                _check(Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)))
         except BadInput as error:
             option, _, problem = str(error).removeprefix("--").partition(": ")
             names = {one.name: name for one, name, _ in _lists(matrix)}
@@ -244,3 +226,12 @@ def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
         seeds_of(seeds)
     except BadInput as error:
         yield str(error)
+
+
+def _check(task: Task) -> None:
+    """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
+    if task.live:
+        options = task.options()
+        prepare(options, plan_faults(options))
+    else:
+        simulator_for(task).check(task)

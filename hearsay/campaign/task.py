@@ -7,11 +7,8 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.campaign.simulator import Simulator, simulator_of
-from hearsay.driver.planning import live_options, plan_faults
+from hearsay.driver.planning import live_options
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
-from hearsay.system_table import BUILT_IN
-from hearsay.systems.file import prepare
 
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the
@@ -54,11 +51,6 @@ class Task(Struct, frozen=True, kw_only=True):
         options = RunOptions(seed=self.seed, **self.given)
         return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
 
-    @property
-    def simulator(self) -> Simulator:
-        """Return the simulator of the run's system; raise ``BadInput`` if it has none."""
-        return simulator_of(self.given.get("system", BUILT_IN) if self.live else BUILT_IN)
-
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if an option is wrong."""
         assert self.live, self
@@ -71,11 +63,3 @@ class Task(Struct, frozen=True, kw_only=True):
         seeds = f"{self.seed}..{self.seed}"
         words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
         return shlex.join(words)
-
-    def check(self) -> None:
-        """Raise ``BadInput`` if an option is wrong; the message names it."""
-        if not self.live:
-            self.simulator.check(self)
-        else:
-            options = self.options()
-            prepare(options, plan_faults(options))

@@ -9,13 +9,11 @@ from __future__ import annotations
 import traceback
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, TypeAlias, assert_never
+from typing import Final, assert_never
 
-from msgspec import Struct
-
+from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
 from hearsay.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
-from hearsay.campaign.simulator import simulator_of
-from hearsay.campaign.spec import CampaignBudget
+from hearsay.campaign.simulator import simulator_for, simulator_of
 from hearsay.campaign.task import Task
 from hearsay.errors import EnvironmentFailure, HearsayError
 from hearsay.exit_codes import ExitCode
@@ -28,56 +26,6 @@ from hearsay.system_table import BUILT_IN
 from hearsay.wall_clock import RunClock
 
 CANARY_RUNS_MAX: Final = 50
-
-
-class WorkerSettings(Struct, frozen=True, kw_only=True):
-    """The settings that every worker needs: where to store runs, and its time limits.
-
-    Attributes:
-        store: The run store, a directory that all workers see under this path.
-        keep: "all" to keep every run in the store, or "failures" to keep only runs that
-            failed.
-    """
-
-    store: str
-    campaign: str
-    keep: str
-    budget: CampaignBudget
-
-
-class Run(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: make and judge the run that ``task`` describes."""
-
-    task: Task
-
-
-class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: repeat a failed run, to see whether it fails again."""
-
-    task: Task
-    attempt: int
-
-
-class Shrink(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
-
-    ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
-    has left, or ``None`` if it has no limit.
-    """
-
-    task: Task
-    finding: str
-    run: str
-    seconds: float | None = None
-
-
-class Watch(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: run the canary (a known bug) until a checker notices it."""
-
-    bug: str
-
-
-Item: TypeAlias = Run | RunAgain | Shrink | Watch
 
 
 def perform(place: WorkerSettings, item: Item) -> Record:
@@ -168,7 +116,7 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
             store.forget(done.directory)
             return replace(done, directory=None, report=None)
         return done
-    return task.simulator.run(
+    return simulator_for(task).run(
         task, _store(place), check_seconds=seconds, keep_valid=keep, campaign=place.campaign
     )
 
@@ -207,7 +155,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
 
 
 def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
-    found = item.task.simulator.shrink(place, item)
+    found = simulator_for(item.task).shrink(place, item)
     if isinstance(found, str):
         return failure_record(item, found, _seconds(clock))
     return Shrunk(

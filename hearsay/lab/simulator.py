@@ -8,9 +8,9 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from hearsay.campaign.jobs import Shrink, WorkerSettings
 from hearsay.campaign.simulator import Simulator, SmallRun
 from hearsay.campaign.task import Task
-from hearsay.campaign.work import Shrink, WorkerSettings
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan

@@ -22,6 +22,7 @@ from rich.progress import (
 )
 
 from hearsay.campaign.conduct import Conductor, open_campaign, sweep
+from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit
 from hearsay.campaign.local_workers import LocalWorkers
 from hearsay.campaign.records import (
@@ -37,7 +38,6 @@ from hearsay.campaign.records import (
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary import Ending, FailureGroup, Summary, summarize
 from hearsay.campaign.task import Task
-from hearsay.campaign.work import WorkerSettings
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal, screen_width

@@ -11,10 +11,10 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.campaign.conduct import Conductor, open_campaign, sweep
+from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch
 from hearsay.campaign.records import CampaignDirectory, CampaignRecord, Canary, Record
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary import Ending
-from hearsay.campaign.work import Item, Run, RunAgain, Shrink, Watch
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunStore
 from tests.checker.verdicts import valid

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.spec import CampaignBudget, read_spec, tasks_of
+from hearsay.campaign.jobs import CampaignBudget
+from hearsay.campaign.spec import read_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput

@@ -15,8 +15,8 @@ import pytest
 import hearsay
 from hearsay import Call, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
 from hearsay.campaign import work
+from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran
-from hearsay.campaign.spec import CampaignBudget
 from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
 from hearsay.live import run as live

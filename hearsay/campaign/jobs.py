@@ -1,0 +1,80 @@
+"""The jobs that a campaign gives its workers, and the settings and limits for them."""
+
+from __future__ import annotations
+
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from hearsay.campaign.task import Task
+
+
+class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Limits on the time and the number of runs that a campaign may spend.
+
+    Attributes:
+        seconds: The time limit of the whole campaign: no run begins that would not end by then, and
+            some of the time is reserved for looking into failures. ``None`` means no limit.
+        task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
+        check_seconds: The time limit of the checks of one run.
+        shrink_seconds: CPU time for shrinking one run from each group of similar failures.
+        groups: At most this many groups are shrunk.
+        reruns: The number of times that a failing live run is repeated, to see how often it fails.
+    """
+
+    seconds: float | None = None
+    task_seconds: float = 600.0
+    check_seconds: float = 120.0
+    shrink_seconds: float = 60.0
+    groups: int = 20
+    reruns: int = 3
+
+
+class WorkerSettings(Struct, frozen=True, kw_only=True):
+    """The settings that every worker needs: where to store runs, and its time limits.
+
+    Attributes:
+        store: The run store, a directory that all workers see under this path.
+        keep: "all" to keep every run in the store, or "failures" to keep only runs that
+            failed.
+    """
+
+    store: str
+    campaign: str
+    keep: str
+    budget: CampaignBudget
+
+
+class Run(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: make and judge the run that ``task`` describes."""
+
+    task: Task
+
+
+class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: repeat a failed run, to see whether it fails again."""
+
+    task: Task
+    attempt: int
+
+
+class Shrink(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
+
+    ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
+    has left, or ``None`` if it has no limit.
+    """
+
+    task: Task
+    finding: str
+    run: str
+    seconds: float | None = None
+
+
+class Watch(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: run the canary (a known bug) until a checker notices it."""
+
+    bug: str
+
+
+Item: TypeAlias = Run | RunAgain | Shrink | Watch
