@@ -53,10 +53,11 @@ class Member:
         if self.process is None:
             await self._guarded.start(node)
         else:
-            if node.starts:
-                now = replace(node, conditions=self.failpoints.conditions)
-                self._command = await self._guarded.command(now)
-            await self.process.start("--command", json.dumps(self._command))
+            async with self.failpoints.starting:
+                if node.starts:
+                    now = replace(node, conditions=self.failpoints.conditions)
+                    self._command = await self._guarded.command(now)
+                await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
 
     async def kill(self) -> None:

@@ -78,7 +78,7 @@ class GossipRaft(System):
         self._damage_rng = options.stream("damage")
         self._security: Security | None = None
         self._hurt: set[str] = set()
-        """The nodes whose data were lost or damaged, and which have not been started since."""
+        """The nodes whose data were lost or damaged, and which have not answered since."""
         if options.tls:
             self.messages = None
 
@@ -102,7 +102,6 @@ class GossipRaft(System):
         arguments = spec.configure(_run_of(node).name)
         arguments += ["--quiet", "--faults", text_of(node.conditions)]
         if node.name in self._hurt:
-            self._hurt.remove(node.name)
             arguments.append("--rebuild")
         return [sys.executable, "-P", "-m", NODE_MODULE, *arguments]
 
@@ -136,6 +135,9 @@ class GossipRaft(System):
     async def leader(self, nodes: Sequence[Node]) -> str | None:
         del nodes
         statuses = await self.control.statuses()
+        # Not in ``command``: a node listens a moment before it has made up for its loss, and may be
+        # killed in between.  The leader is looked for before every fault.
+        self._hurt -= statuses.keys()
         claims = [(s.term, node) for node, s in statuses.items() if s.role == "leader"]
         return max(claims)[1] if claims else None
 

@@ -33,10 +33,12 @@ class Failpoints:
 
     Attributes:
         conditions: Those of its clock and disk that hold now.  They outlast its process.
+        starting: Held while the node starts: it has got ``conditions``, but takes no commands yet.
     """
 
     def __init__(self, guarded: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
         self.conditions: tuple[MachineCondition, ...] = ()
+        self.starting: Final = asyncio.Lock()
         self._guarded = guarded
         self._node = node
         self._process = process
@@ -44,6 +46,7 @@ class Failpoints:
         self._unanswered: list[asyncio.Task[None]] = []
 
     async def impose(self, failpoint: Failpoint) -> Evidence:
+        process = await self._living()
         match failpoint:
             case SteadyClock():
                 self.conditions = tuple(
@@ -55,7 +58,7 @@ class Failpoints:
                 pass
             case _:
                 self.conditions += (failpoint,)
-        if isinstance(failpoint, _FATAL) and (process := await self._living()) is not None:
+        if isinstance(failpoint, _FATAL) and process is not None:
             process.may_end()
         return await self._tell(self._guarded.system.impose, failpoint) or Evidence()
 
@@ -66,6 +69,7 @@ class Failpoints:
         """
         if condition not in self.conditions:
             return Evidence()
+        await self._living()
         at = self.conditions.index(condition)
         self.conditions = self.conditions[:at] + self.conditions[at + 1 :]
         did = await self._tell(self._guarded.system.lift, condition)
@@ -86,10 +90,11 @@ class Failpoints:
             task.cancel()
 
     async def _living(self) -> ChildProcess | None:
-        """Return the node's process if it runs; or else ``None``, once its end has been handled."""
+        """Return the node's process once it has started; or ``None``, once its end was handled."""
         assert self._process is not None, "failpoints need a node that Hearsay itself started"
-        if self._process.running:
-            return self._process
+        async with self.starting:
+            if self._process.running:
+                return self._process
         await self._process.ended()
         return None
 

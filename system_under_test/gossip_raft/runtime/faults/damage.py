@@ -29,7 +29,7 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
     ``core.log.durable_log``), so the node would drop the record without noticing the loss.
     """
     log = directory / WAL
-    data = log.read_bytes()
+    data = log.read_bytes() if log.exists() else b""  # A wiped node may not have made it yet.
     records = _records(data)
     snapshots = sorted(filter(is_snapshot, directory.iterdir()))[-1:]
     parts = max(0, len(records) - 1) + len(snapshots)

@@ -17,6 +17,7 @@ from hearsay.failpoints import Bumped, Failpoint, Full, Moment, ReadOnly, Steady
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.interface.system import Damage
 from hearsay.systems.processes import UserSystem
+from hearsay.wall_clock import pause
 from tests.hearsay.live.test_own_trouble import Idle
 
 pytestmark = pytest.mark.live
@@ -89,6 +90,18 @@ async def test_conditions_outlast_a_restart_until_they_are_healed(tmp_path: Path
         await nodes.start(N0)
     healing = [SteadyClock(), ("n0", "lifted", Full())]
     assert system.heard == [Bumped(5), (Bumped(5), Full()), *healing, ()]
+
+
+async def test_node_that_is_starting_is_told_once_it_listens(tmp_path: Path) -> None:
+    async with running(system := Inline(), tmp_path) as (nodes, _):
+        await nodes.impose_on_disk(N0, Full())
+        await nodes.kill(N0)
+        start = asyncio.create_task(nodes.start(N0))
+        while (Full(),) not in system.heard:
+            await pause(0)
+        await nodes.repair_disk(N0)
+        assert system.heard[-1] == ("n0", "lifted", Full())
+        await start
 
 
 async def test_paused_node_is_told_but_not_waited_for(tmp_path: Path) -> None:
