@@ -12,6 +12,7 @@ from hearsay.nemesis.kinds import KINDS
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.hearsay.cli.hearsay import hearsay, hearsay_here
 from tests.processes import python
+from tests.tidy.source_tree import ROOT
 
 
 @pytest.mark.parametrize(
@@ -133,6 +134,17 @@ def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
     unknown = hearsay_here("workloads", "poetry")
     assert unknown.returncode == 2
     assert "'poetry' is not one of register, " in unknown.stderr
+
+
+def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
+    system = str(ROOT / "examples" / "faults.py")
+    lines = hearsay_here("faults", "--system", system).stdout.splitlines()
+    listed = dict(line.split(maxsplit=1) for line in lines)
+    assert listed["compact"] == "The store rewrites its log"
+    assert "outage" in listed
+    refused = hearsay_here("faults", "membership", "--system", system)
+    assert (refused.returncode, "membership" in listed) == (2, False)
+    assert "needs add_node() and remove_node()" in refused.stderr
 
 
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:
