@@ -39,7 +39,7 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     Raises:
         BadInput: There is no such file, module or name, it is of another kind, or the code fails.
     """
-    if isinstance(handed_in := _NAMED.get({}).get(where), kind):
+    if (handed_in := _NAMED.get({}).get(where)) is not None and isinstance(handed_in, kind):
         return handed_in
     place, colon, name = where.rpartition(":")
     if not colon:

@@ -14,6 +14,7 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import history_of
+from hearsay.nemesis.catalogue import STOCK
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunStore
@@ -165,7 +166,7 @@ def test_whatever_a_client_does_the_run_ends_without_a_verdict_of_valid(
 
 def test_a_client_waits_as_long_as_the_option_says() -> None:
     options = RunOptions(seed=1, system="store.py", operation_timeout_ms=1000)
-    driver = driver_of(options, workload_of(options), plan_faults(options))
+    driver = driver_of(options, workload_of(options), plan_faults(options, STOCK))
     driver.start(Nanos(0))
     second = Nanos(1_000_000_000)
     began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, WriteEvent)]
@@ -192,7 +193,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
         (("--system", "system.py", "--option", "retries=none"), "--option retries: works only"),
         (
             ("--system", "system.py", "--faults", "membership"),
-            "needs add_node() and remove_node()",
+            "--faults: membership: Store needs add_node() and remove_node()",
         ),
     ],
 )
