@@ -115,8 +115,8 @@ def test_every_condition_that_is_offered_is_accepted(workload: str) -> None:
 
 def test_every_fault_that_is_offered_to_a_users_system_is_accepted() -> None:
     with pytest.raises(BadInput) as refused:
-        plan_faults(RunOptions(seed=1, system="store.py", faults=("?",)))
+        plan_faults(RunOptions(seed=1, system="etcd", faults=("?",)))
     offered = str(refused.value).partition(" is not one of ")[2].split(", ")
     assert "kill" in offered
     for kind in offered:
-        plan_faults(RunOptions(seed=1, system="store.py", faults=(kind,)))
+        plan_faults(RunOptions(seed=1, system="etcd", faults=(kind,)))
