@@ -9,8 +9,7 @@ import socket
 import sys
 from pathlib import Path
 
-import hearsay
-from hearsay import CompareAndSet, Ok, Read, System, Write, fault
+from hearsay import CompareAndSet, Ok, Read, System, Write, fault, run
 
 
 class Client:
@@ -62,6 +61,6 @@ class Store(System):
 system = Store()
 
 if __name__ == "__main__":
-    done = hearsay.run(system, faults="compact,idle-clients", at_once=2, time=2, seed=2)
+    done = run(system, faults="compact,idle-clients", at_once=2, time=2, seed=2)
     print(done.verdict)
     sys.exit(0 if done.verdict else 1)
