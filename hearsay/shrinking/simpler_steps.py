@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.histories.call import Call, CompareAndSet, Txn, Write
+from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import (
     BumpClock,
@@ -45,7 +45,7 @@ _CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
 """Matches one cut link, such as "n0 -x-> n1", in the output of ``describe_cuts``."""
 
 
-def simpler_calls(call: Call) -> Iterator[Call]:
+def simpler_calls(call: StockCall) -> Iterator[StockCall]:
     """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
     match call:
         case CompareAndSet(key=key, replacement=value):

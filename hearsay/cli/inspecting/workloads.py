@@ -55,7 +55,7 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
 
 
 def _known(system: str | None) -> dict[str, Workload]:
-    if system is None:
+    if not system:
         return dict(WORKLOADS)
     from hearsay.systems.file import load_system  # noqa: PLC0415  It is slow to import.
 

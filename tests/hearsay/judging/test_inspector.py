@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
-from hearsay.histories.call import Ok, Read, Write
+from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
@@ -45,7 +45,11 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
     system.unlink()
     run = RunStore(folder / "runs").create(record_of(options, options.command(), (), 0))
     with JournalWriter(run.journal, Opened(workload="register")) as journal:
-        calls = (Write("x", 1), Ok()), (Write("x", 2), Ok()), (Read("x"), Ok((1,)))
+        calls: tuple[tuple[Call, Ok], ...] = (
+            (Write("x", 1), Ok()),
+            (Write("x", 2), Ok()),
+            (Read("x"), Ok((1,))),
+        )
         for op, (call, outcome) in enumerate(calls):
             process = ProcessId(op)
             journal.write(Invoked(time=Nanos(2 * op), op=op, process=process, call=call))

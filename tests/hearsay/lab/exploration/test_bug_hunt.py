@@ -9,11 +9,11 @@ from hearsay.lab.exploration.bug_hunt import (
     Hunt,
     HuntBudget,
     HuntSummary,
-    anomalies,
     hunt,
     plan_of,
     rows_of,
 )
+from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.checker.verdicts import valid
 
