@@ -21,6 +21,7 @@ from msgspec import Struct
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.files import read_json
 from hearsay.runs.store import CAMPAIGNS, RunDirectory
+from hearsay.system_table import BUILT_IN
 from hearsay.wall_clock import utc_now
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
@@ -367,7 +368,8 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         seed=options.seed,
         nodes=options.nodes,
         faults=options.faults,
-        system=options.system,
+        # The default goes unnamed, or a search for anomalies of "raft" would find all its runs.
+        system="" if options.system == BUILT_IN else options.system,
         bug=options.bug or "",
         simulated=record.is_simulated,
         verdict=judgement.verdict,

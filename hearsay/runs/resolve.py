@@ -25,7 +25,7 @@ from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.options import Setting
 from hearsay.workloads.peers import meant_by
 
-READS: Final = ("linearizable", "lease", "local")
+READS: Final = ("linearizable", "local", "lease")
 
 
 def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:

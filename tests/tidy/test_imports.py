@@ -118,6 +118,8 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
             yield f"{line}: relative import of {target}"
         elif module not in STRATEGIES and any(_under(target, name) for name in STRATEGIES):
             yield f"{line}: {target} needs Hypothesis, {module} must not"
+        elif target == "hearsay" and allowed >= PUBLIC:
+            continue
         elif not any(_under(target, a) for a in allowed):
             yield f"{line}: {rule} may not import {target}"
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.linearizability.check import check
@@ -278,7 +279,7 @@ def test_planted_bugs_are_diagnosed(
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
     task = Task(number=0, live=False, seed=seed, given=given)
     store = RunStore(tmp_path)
-    done = task.simulator.run(task, store, check_seconds=60)
+    done = simulator_for(task).run(task, store, check_seconds=60)
     assert isinstance(done.overall, Invalid)
     assert any(said in anomaly.diagnosis for anomaly in done.overall.anomalies)
 

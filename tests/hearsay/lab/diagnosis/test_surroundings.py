@@ -19,6 +19,7 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import SECOND, Nanos
+from hearsay.judging.faults_around import faults_of
 from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
 from tests.checker.raft.scripts import booted
 
@@ -67,7 +68,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     assert around.explain(violation("commit rule")).said == (
         expected and f"{expected} ({held.kind} since 2.000 s)"
     )
-    assert around.faults_of("n0", 5 * SECOND) == ""
+    assert faults_of([held], "n0", 5 * SECOND) == ""
 
 
 @pytest.mark.parametrize(
