@@ -102,6 +102,7 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
     given are drawn from the seed.
     """
+    from hearsay.campaign.simulator import simulator_for
     from hearsay.campaign.task import Task
     from hearsay.library.progress import CHECK_SECONDS
     from hearsay.runs.resolve import read_options
@@ -113,7 +114,7 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     def judge(**options: Any) -> JudgedRun:
         given = read_options({**defaults, **options})
         task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
-        return task.simulator.run(task, store, check_seconds=CHECK_SECONDS)
+        return simulator_for(task).run(task, store, check_seconds=CHECK_SECONDS)
 
     return Asserting(judge)
 

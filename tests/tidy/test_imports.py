@@ -56,7 +56,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     BUNDLED: {*PUBLIC, "psycopg", "pymysql", "redis"},
-    "examples": PUBLIC,
+    "examples": PUBLIC | {path.stem for path in (ROOT / "examples").glob("*.py")},
     "hearsay.kernel_cache": {"numba"},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     f"{LAB}.cluster.calls": {NEMESIS, PROTOS, RUNTIME, "google.protobuf"},

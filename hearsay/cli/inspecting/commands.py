@@ -254,7 +254,11 @@ def workloads(
         ),
     ] = None,
     system: Annotated[
-        str | None, typer.Option(help="Show the workloads of this system, as for 'hearsay run'.")
+        str | None,
+        typer.Option(
+            help="Show the workloads of this system, as for 'hearsay run'.",
+            autocompletion=complete_system,
+        ),
     ] = None,
     json: JsonOption = False,
 ) -> None:

@@ -14,6 +14,7 @@ from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import app
 from hearsay.driver.planning import live_options
 from hearsay.errors import BadInput
+from hearsay.lab.cluster.system import GossipRaft
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.record import as_of
 from hearsay.runs.resolve import check_options, clients_of, read_options, workload_of
@@ -65,13 +66,18 @@ def test_commands_and_campaigns_take_the_same_options() -> None:
     assert {*TYPED} - {"seed"} <= {*Matrix.__struct_fields__}
 
 
+class Bursting(GossipRaft):
+    burst: int = 1
+
+
 @pytest.mark.parametrize("value", ['"burst=2"', '["burst=2"]', "{ burst = 2 }"])
 def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: str) -> None:
     typed = tomllib.loads(f"option = {value}\nset = {value}")
     expected = {"workload_options": {"burst": 2}, "settings": {"burst": "2"}}
     assert read_options(typed) == expected
-    matrix = msgspec.convert({"world": "live", "seeds": "1", **typed}, Matrix)
-    assert combinations(matrix) == [{"workload": "register", **expected}]
+    system = f"{__name__}:Bursting"
+    matrix = msgspec.convert({"world": "live", "seeds": "1", "system": system, **typed}, Matrix)
+    assert combinations(matrix) == [{"workload": "register", "system": system, **expected}]
 
 
 @pytest.mark.parametrize("value", [2, [2]])
