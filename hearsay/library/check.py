@@ -66,7 +66,7 @@ _NO_REGISTER: Final = (
 
 @naming()
 def check(
-    history: str | PathLike[str] | History | Iterable[Op] | Iterable[Mapping[str, Any]],
+    history: str | PathLike[str] | History | Iterable[object],
     *,
     model: str | Model[Any] | type[Model[Any]] | None = None,
     workload: str | Workload | type[Workload] | None = None,

@@ -16,7 +16,7 @@ from tests.tidy.source_tree import PACKAGES
 _PATH = re.compile(r"`(?P<path>(?:[\w-]+/)+(?:[\w-]+\.(?:py|js|html|txt|json|toml|md))?)`")
 MADE_BY_RUNS = ("cluster-data", "runs")
 MADE_BY_READERS = {
-    *("workloads/tickets.py", "histories/formats/csv_lines.py"),
+    "histories/formats/csv_lines.py",
     "mutants/transcripts/two-are-enough.txt",
 }
 """The files that the recipes of docs/changing.md tell the reader to write."""
