@@ -9,6 +9,7 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from inspect import currentframe
 from os import PathLike, fspath
 from pathlib import Path
 from types import ModuleType
@@ -103,7 +104,7 @@ def _scopes(its_class: type) -> Iterator[dict[str, Any]]:
     """Yield the globals of the module of a class, and then those of the callers."""
     module = sys.modules.get(its_class.__module__)
     yield dict(vars(module)) if module else {"__name__": its_class.__module__}
-    yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(None))
+    yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(currentframe()))
 
 
 def _imported(place: str) -> ModuleType:

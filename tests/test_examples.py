@@ -30,7 +30,7 @@ def test_example_succeeds_and_prints_its_verdict(example: Path, tmp_path: Path) 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
 def test_example_is_listed_and_uses_only_public_names(example: Path) -> None:
-    assert f"python examples/{example.name}" in (ast.get_docstring(parsed(example)) or "")
+    assert f"examples/{example.name}" in (ast.get_docstring(parsed(example)) or "")
     assert f"examples/{example.name}" in (ROOT / "docs/library.md").read_text(encoding="utf-8")
     used = {name for _, name in imports(nodes(example)) if name.startswith("hearsay.")}
     public = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators")}

@@ -36,7 +36,6 @@ from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_hi
 from hearsay.histories.formats.times import UNTIMED, unit_note
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
-from hearsay.histories.op import Op
 from hearsay.histories.time_units import UNITS
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.check_spec import (

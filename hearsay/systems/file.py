@@ -41,15 +41,8 @@ _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node
 _METHODS: Final = ("command", "address", "start", *chain(*_PAIRS))
 
 
-def prepare(
-    options: RunOptions, schedule: Schedule, given: System | None = None
-) -> tuple[System, RunOptions]:
+def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions]:
     """Load the system of ``options``, apply the ``--set`` values, and check that it fits the run.
-
-    Args:
-        options: The options of the run.
-        schedule: The planned faults.
-        given: The system, if it is already loaded.
 
     Returns:
         The system, and the options of the run, which now include its consistency guarantee.
@@ -60,7 +53,7 @@ def prepare(
         EnvironmentFailure: This machine cannot make live runs.
     """
     require_linux()
-    system = _system_for(options, given)
+    system = _system_for(options)
     count_nodes(system, options.nodes)
     try:
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
@@ -71,13 +64,13 @@ def prepare(
     return system, with_promise(options, system.promises)
 
 
-def load_catalogue(options: RunOptions, given: System | None = None) -> Catalogue:
-    """Return the faults of the system of ``options``; ``given`` is that system, if it is loaded.
+def load_catalogue(options: RunOptions) -> Catalogue:
+    """Return the faults of the system of ``options``.
 
     Raises:
         BadInput: The system cannot be loaded, or is incomplete.
     """
-    return catalogue_of(_system_for(options, given))
+    return catalogue_of(_system_for(options))
 
 
 def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
@@ -132,9 +125,9 @@ def load_system(where: str) -> System:
     return load(where, System, "--system")
 
 
-def _system_for(options: RunOptions, given: System | None) -> System:
+def _system_for(options: RunOptions) -> System:
     """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
-    system = with_settings(given or load_system(options.system), options.settings)
+    system = with_settings(load_system(options.system), options.settings)
     _require_complete(system)
     special = {
         "--bug": options.bug is not None,

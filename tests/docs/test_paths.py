@@ -31,7 +31,7 @@ def tree() -> tuple[str, ...]:
 def _below(folders: list[Path]) -> Iterator[str]:
     for folder in folders:
         yield f"/{folder.relative_to(ROOT).as_posix()}/"
-        inside = [path for path in folder.iterdir() if path.name not in {"node_modules", "runs"}]
+        inside = [path for path in folder.iterdir() if path.name != "node_modules"]
         yield from (f"/{path.relative_to(ROOT).as_posix()}" for path in inside if path.is_file())
         yield from _below([path for path in inside if path.is_dir() and not path.is_symlink()])
 

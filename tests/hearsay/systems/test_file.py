@@ -11,9 +11,10 @@ import pytest
 from hearsay import Client, Node, System
 from hearsay.driver.planning import live_options, plan_faults
 from hearsay.errors import BadInput
+from hearsay.loading import name_of, naming
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options
-from hearsay.systems.file import load_catalogue, load_system, prepare, with_defaults
+from hearsay.systems.file import load_system, prepare, with_defaults
 
 
 class Base(System):
@@ -31,11 +32,12 @@ def system(**members: Any) -> System:
     return made
 
 
+@naming()
 def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
-    run_options = RunOptions(seed=1, system="store.py", faults=faults, **options)
-    return prepare(run_options, plan_faults(run_options, load_catalogue(run_options, made)), made)[
-        1
-    ]
+    name = name_of(made, System, "system")
+    assert name is not None
+    run_options = RunOptions(seed=1, system=name, faults=faults, **options)
+    return prepare(run_options, plan_faults(run_options))[1]
 
 
 @pytest.mark.parametrize(
