@@ -306,11 +306,12 @@ def _each(jobs: int) -> Each:
 
 def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
-    from hearsay.user_workloads import load_workload  # noqa: PLC0415
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
+        from hearsay.user_workloads import load_workload  # noqa: PLC0415  Slower still.
+
         chosen = load_workload(name)
         peer = PeerTest(chosen.name)
         is_run = opened is not None and opened.workload == chosen.name
