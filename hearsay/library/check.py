@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -11,7 +12,7 @@ from textwrap import shorten
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, Raw
 
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.functions import CheckerFunction
@@ -247,8 +248,11 @@ def _as_typed(initial: object) -> str | None:
     """Return ``initial`` as the text of ``--initial``; a ``msgspec.Raw`` is that text already."""
     if initial is UNSET or initial == UNKNOWN:
         return None if initial is UNSET else UNKNOWN
+    if isinstance(initial, Raw):
+        return bytes(initial).decode()
     try:
-        return msgspec.json.encode(initial).decode(errors="replace")
+        # Sets become lists.  Bytes would become a text, which no read equals, so they are refused.
+        return json.dumps(msgspec.to_builtins(initial, builtin_types=(bytes,)))
     except TypeError as error:
         raise BadInput(f"--initial: {error}") from error
 

@@ -154,7 +154,7 @@ def test_error_names_the_item_and_the_field(item: Any, problem: str) -> None:
         ({"workload": dict}, "is not a hearsay.Workload"),
         ({"checkers": "mine"}, "is not a list of functions"),
         ({"seconds": -1}, "--seconds"),
-        ({"initial": object()}, "--initial"),
+        ({"initial": b"x"}, "--initial"),
         ({"rename": {"get": "read"}}, "no operation in history is named 'get'"),
     ],
 )
