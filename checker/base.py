@@ -98,9 +98,9 @@ class Model(Generic[State]):
     def apply(self, state: State, call: Any) -> tuple[State, object] | Inconsistent:
         """Return the state after ``call``, and the answer that the call gets.
 
-        The answer fits the outcome ``Ok((answer,))``, and ``None`` fits ``Ok()``, too. Lists equal
-        tuples, a set fits a list of its elements in any order, but 1, 1.0 and ``True`` differ. A
-        ``Txn`` answers a list, with a value for each read.
+        The answer fits the outcome ``Ok((answer,))``, and ``None`` or ``True`` fits ``Ok()``, too.
+        Lists equal tuples, a set fits a list of its elements in any order, but 1, 1.0 and ``True``
+        differ. A ``Txn`` answers a list, with a value for each read.
 
         Return ``Inconsistent(reason)`` if the call cannot take effect in this state at all, as one
         that waits for a lock.
@@ -154,7 +154,7 @@ class Model(Generic[State]):
 
 def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsistent | None:
     """Return why a model's ``answer`` does not fit ``outcome`` (see ``Model.apply``), or None."""
-    if outcome is None or (answer is None and not outcome.values):
+    if outcome is None or (not outcome.values and (answer is None or answer is True)):
         return None
     right, seen = freeze(answer), outcome.values
     got: Any = seen[0] if len(seen) == 1 and not isinstance(call, Txn) else seen

@@ -99,14 +99,17 @@ class Workload:
     first_read: Call | None = None
     acknowledged_min: int = 1
     concurrency_min: int = 1
-    codec: Codec = UserCalls()
-    """The way in which other tools, such as Jepsen, write this workload's calls."""
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         if "name" not in vars(cls):
             kind: Any = cls
             cls.name = function_name(kind)
+
+    @property
+    def codec(self) -> Codec:
+        """Return the way in which other tools, such as Jepsen, write this workload's calls."""
+        return UserCalls.of(self, self.model, *self.checkers)
 
     def calls(self, rng: random.Random) -> Iterable[Call]:
         """Yield the calls of the run; draw every random choice from ``rng``.

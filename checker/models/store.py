@@ -41,7 +41,7 @@ class KeyValueStore(Model[StoreState]):
                     if outcome is None:
                         continue
                     answer = next(answers)
-                    if (_ABSENT if answer == () else identity(answer)) != now:
+                    if identity(answer) != now and (answer, now) != ((), _ABSENT):
                         return Inconsistent(
                             f"{describe_key(micro.key)} held {describe_identity(now)}, "
                             f"the transaction read {describe_value(answer)}"

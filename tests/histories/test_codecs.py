@@ -40,6 +40,7 @@ from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
 from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.values import freeze
 
 PUT = Put("register", "a", 3)
 ECHO = Txn("echo", (Write("echo", "a"), Read("echo")))
@@ -72,7 +73,7 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
         (
             Registers(),
             ("write", {"b": 1, "a": ["x"]}, "ok", None),
-            Exchange(Write("register", '{"a" ["x"], "b" 1}'), Ok()),
+            Exchange(Write("register", freeze({"a": ["x"], "b": 1})), Ok()),
         ),
         (Texts(), ("append", "a", "ok", None), Exchange(Append("text", "a"), Ok())),
         (Lists(), ("read", None, "ok", [1, 2]), Exchange(Read("list"), Ok(((1, 2),)))),
@@ -213,7 +214,7 @@ def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
         Exchange(Read("7"), Ok((1,))),
     ]
     plain = readings(Registers(), ("write", [7, 1], "ok", [7, 1]), ("read", None, "fail", None))
-    assert plain[0] == Exchange(Write("register", "[7 1]"), Ok())
+    assert plain[0] == Exchange(Write("register", freeze([7, 1])), Ok())
 
 
 def test_a_drain_is_as_many_dequeues_as_it_answers() -> None:

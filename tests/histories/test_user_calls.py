@@ -16,6 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay import Model, check
 from hearsay.checker.answers import check_answers
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Inconclusive
@@ -270,6 +271,32 @@ def test_a_field_that_the_class_lacks_is_counted_as_left_out(tmp_path: Path) -> 
     path.write_text('{:process 0 :type :invoke :f :rename :old "a" :new "b" :force true}')
     left_out = read_history(path, UserCalls.of(judge)).left_out
     assert left_out == (("values of the unknown field 'force'", 1),)
+
+
+def test_a_stock_call_from_a_file_holds_a_map_as_a_mapping(tmp_path: Path) -> None:
+    path = tmp_path / "history.edn"
+    path.write_text("{:process 0 :type :invoke :f :write :value {:a [1 #{2}]}}")
+    call: Any = read_history(path, UserCalls.of(judge)).history.ops[0].call
+    assert call.value == {"a": [1, {2}]}
+
+
+@pytest.mark.parametrize(("listed", "is_valid"), [(["b"], True), (["a"], False)])
+def test_a_completion_that_repeats_its_arguments_is_a_success(
+    listed: list[str], is_valid: bool
+) -> None:
+    class Name(Model[str]):
+        initial = "a"
+
+        def apply(self, state: str, call: Any) -> tuple[str, object]:
+            return (call.new, True) if isinstance(call, Rename) else (state, [state])
+
+    entries = [
+        {"process": 0, "type": "invoke", "f": "rename", "value": ["a", "b"]},
+        {"process": 0, "type": "ok", "f": "rename", "value": ["a", "b"]},
+        {"process": 0, "type": "invoke", "f": "list-names"},
+        {"process": 0, "type": "ok", "f": "list-names", "value": listed},
+    ]
+    assert bool(check(entries, model=Name())) is is_valid
 
 
 def test_only_an_answer_that_shows_something_is_an_observation() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Final, Self, TypeGuard
+from typing import ClassVar, Final, Self, TypeGuard, cast
 
 from hearsay.histories.call import (
     Call,
@@ -20,6 +20,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
+from hearsay.histories.errors import NotAValue
 from hearsay.histories.formats.codec import (
     Exchange,
     LeftOut,
@@ -28,7 +29,7 @@ from hearsay.histories.formats.codec import (
     Vocabulary,
     unknown_field,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members, freeze_data
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL: Final = LeftOut("reads that answered nil")
@@ -256,8 +257,13 @@ def _pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
 
 
 def scalar(value: Data) -> Scalar:
-    """Return ``value`` itself if it is a scalar, or its EDN text if it is a list or map."""
-    return in_edn(value) if isinstance(value, list | dict) else value
+    """Return ``value`` as one value: a list, set or map is frozen, and not taken apart."""
+    if not isinstance(value, list | dict):
+        return value
+    try:
+        return cast("Scalar", freeze_data(value))
+    except NotAValue:  # It holds NaN, or is very deep; its text can still be compared.
+        return in_edn(value)
 
 
 def elements(value: Data) -> Value:

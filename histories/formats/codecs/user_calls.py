@@ -31,6 +31,8 @@ from hearsay.histories.user_calls import all_classes, build_call, classes_seen_b
 from hearsay.histories.values import same
 
 _RESULT: Final = "result"
+_OF_ENTRIES: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
+"""The fields that belong to an entry itself, and never to its call."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +91,7 @@ class UserCalls:
                 if answered is None or answered.type != "ok":
                     yield Exchange(call, outcome_without_answer(answered))
                 else:
-                    answers = (_answer(asked, answered),) if asked.f in self._answering else ()
-                    yield Exchange(call, Ok(answers))
+                    yield Exchange(call, Ok(self._answers(asked, answered)))
             except NotAValue as error:
                 raise Unreadable(str(error), asked) from error
             used.update(fields)
@@ -107,7 +108,7 @@ class UserCalls:
         yield from map(unknown_field, sorted(unused - used))
 
     def _with_answers(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
-        """Yield the function of each completion that says more than its invocation."""
+        """Yield the function of each completion whose value says more than its invocation."""
         calling: dict[int, HistoryEntry] = {}
         for entry in entries:
             if entry.type == "invoke":
@@ -118,10 +119,20 @@ class UserCalls:
                     is_news = is_news or not self._arguments(asked)[1]
                 except NotAValue as error:
                     raise Unreadable(str(error), entry) from error
-                if entry.type == "ok" and (
-                    _RESULT in (entry.record or ()) or (is_news and entry.value is not None)
-                ):
+                has_value = entry.value is not None and _RESULT not in (entry.record or ())
+                if entry.type == "ok" and is_news and has_value:
                     yield asked.f
+
+    def _answers(self, asked: HistoryEntry, answered: HistoryEntry) -> tuple[Any, ...]:
+        if _RESULT in (answered.record or ()):
+            return (freeze_data(answered.record[_RESULT]),)
+        match asked.value, answered.value:
+            case _ if asked.f not in self._answering:
+                return ()
+            case [key, None], [again, answer] if key == again:
+                return (freeze_data(answer),)
+            case _:
+                return (freeze_data(answered.value),)
 
     def _arguments(self, asked: HistoryEntry) -> tuple[dict[str, Any], bool]:
         """Return the fields of a call, and whether the value of its entry gave some of them."""
@@ -138,9 +149,7 @@ class UserCalls:
             is_named = isinstance(value, dict) and all(isinstance(name, str) for name in value)
             return fields | (value if is_named else {"value": value}), True
         declared = {each.name: each for each in declared_fields(kind)}
-        fields |= {
-            name: record[name] for name in declared if name in asked.unused and name in record
-        }
+        fields |= {name: record[name] for name in declared if name in record.keys() - _OF_ENTRIES}
         missing = [each for name, each in declared.items() if name not in fields]
         is_needed = any(each.default is each.default_factory is MISSING for each in missing)
         if not missing or (value is None and not is_needed):
@@ -173,16 +182,6 @@ def _spread(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
             raise NotAValue(f"gives no value for {', '.join(names)}")
         case _:
             return {names[0]: value}
-
-
-def _answer(asked: HistoryEntry, answered: HistoryEntry) -> Any:
-    if _RESULT in (answered.record or ()):
-        return freeze_data(answered.record[_RESULT])
-    match asked.value, answered.value:
-        case [key, None], [again, answer] if key == again and not answered.returned:
-            return freeze_data(answer)
-        case _:
-            return freeze_data(answered.value)
 
 
 def _plain(name: str) -> str:

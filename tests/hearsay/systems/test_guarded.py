@@ -26,6 +26,7 @@ from hearsay.histories.call import (
     Read,
     Write,
 )
+from hearsay.histories.values import freeze
 from hearsay.mistakes import UserCodeFailed
 from hearsay.systems import client as guarded_client
 from hearsay.systems import guarded as guarded_system
@@ -236,6 +237,15 @@ async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success()
     async with guarded(StandIn(call=lambda: Ok((True,)))) as system:
         await GuardedClient(system, NODE).call(CompareAndSet("x", 1, 2))
         assert "return the value that was there" in str(system.wrong)
+
+
+@pytest.mark.parametrize("value", [b"1", "12", 12.0, {"a": [1]}, {1}])
+async def test_an_answer_may_hold_the_kinds_of_values_that_calls_have_sent(value: object) -> None:
+    answers = iter([Ok(), Ok((value,))])  # type: ignore[arg-type]
+    async with guarded(StandIn(call=lambda: next(answers))) as system:
+        client = GuardedClient(system, NODE)
+        await client.call(Write("x", freeze(value)))
+        assert await client.call(Read("x")) == Ok((freeze(value),))
 
 
 async def test_an_identifier_may_be_any_text() -> None:
