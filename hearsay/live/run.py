@@ -37,7 +37,7 @@ from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
@@ -132,7 +132,7 @@ async def run_live(
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
 
-async def _check_supported(schedule: Schedule, system: UserSystem) -> None:
+async def _check_supported(schedule: Schedule, system: SystemRunner) -> None:
     try:
         check_supported((step.fault for step in schedule.steps), system)
     except UnsupportedFault as error:
@@ -141,7 +141,9 @@ async def _check_supported(schedule: Schedule, system: UserSystem) -> None:
         raise BadInput(f"--faults: {error}") from error
 
 
-async def _await_first_settling(options: RunOptions, run: RunDirectory, system: UserSystem) -> None:
+async def _await_first_settling(
+    options: RunOptions, run: RunDirectory, system: SystemRunner
+) -> None:
     """Wait until ``system`` has settled: a system that never worked cannot be tested.
 
     Raises:
@@ -167,13 +169,13 @@ def _for_run(system: System, options: RunOptions) -> System:
 
 def _system(
     options: RunOptions, chosen: Workload, schedule: Schedule, run: RunDirectory, system: System
-) -> UserSystem:
+) -> SystemRunner:
     def needs_library(group: str, kinds: type | UnionType) -> bool:
         is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
         return is_planned and group not in system.failpoints
 
     records = needs_library("power", LosePower) or needs_library("disk", FillDisk)
-    return UserSystem(
+    return SystemRunner(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,

@@ -1,4 +1,4 @@
-"""The interface between a live run and the system that it tests, ours or a user's."""
+"""The interface between a live run and the system that it tests."""
 
 from __future__ import annotations
 

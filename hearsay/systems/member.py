@@ -1,4 +1,4 @@
-"""Start, end and pause one node of a user's system, wherever it runs."""
+"""Start, end and pause one node of a system, wherever it runs."""
 
 from __future__ import annotations
 

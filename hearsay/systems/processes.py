@@ -5,16 +5,12 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
-import pwd
 import random
-import shutil
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
-
-import msgspec
 
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Wait
@@ -27,11 +23,10 @@ from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.system_under_test.processes.child import START_TIMEOUT_S, ChildProcess, Death, describe
+from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death, describe
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.openers import Openers
-from hearsay.system_under_test.processes.owner import seeing_files_as
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
@@ -43,9 +38,9 @@ from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.operator import Operator
 from hearsay.systems.faults.syncs import LIBRARY
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.interface.node import LOOPBACK, Node
+from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System, overrides
-from hearsay.systems.launcher import CANNOT
+from hearsay.systems.launching import hand_over, process_of, require_launched
 from hearsay.systems.links import Proxied
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
@@ -54,7 +49,6 @@ from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import deadline_after, pause
 from hearsay.workloads.client_options import Contact
 
-LAUNCHER: Final = "hearsay.systems.launcher"
 POLL_INTERVAL_S: Final = 0.1
 LOOK_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
@@ -73,7 +67,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 
-class UserSystem(Proxied, Machines, Operator):
+class SystemRunner(Proxied, Machines, Operator):
     """A running ``System``, with the means to inject faults into its nodes and links."""
 
     def __init__(
@@ -360,7 +354,7 @@ class UserSystem(Proxied, Machines, Operator):
             await self._launch(node)
         except ProcessFailed as failure:
             problem, *lines = str(failure).splitlines()
-            _require_launched(node, lines)
+            require_launched(node, lines)
             if isinstance(failure, NotReady) and member.process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
             if self.on_death is not None and not self._lacks_room(node):
@@ -552,9 +546,10 @@ class UserSystem(Proxied, Machines, Operator):
         node.directory.mkdir(parents=True)
         if overrides(self.guarded.system, "command"):
             if node.user is not None:
-                _hand_over(node.directory, node.user)
+                hand_over(node.directory, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
-            self._members[name] = Member(self.guarded, node, self._process(node), command)
+            process = process_of(node, self._environment(node), self._died)
+            self._members[name] = Member(self.guarded, node, process, command)
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"
@@ -566,16 +561,6 @@ class UserSystem(Proxied, Machines, Operator):
         # for itself at its advertised address at once, long before we see that it listens.
         for service, port in node.ports.items():
             self._proxies.retarget(name, node.host, port, service)
-
-    def _process(self, node: Node) -> ChildProcess:
-        options = {
-            "listens": f"{node.host}:{node.port()}",
-            "directory": str(node.directory),
-            "environment": msgspec.json.encode(self._environment(node)).decode(),
-            **({} if node.user is None else {"user": node.user}),
-        }
-        arguments = [word for name, value in options.items() for word in (f"--{name}", value)]
-        return ChildProcess(node.name, LAUNCHER, arguments, node.directory / OUTPUT, self._died)
 
     def _environment(self, node: Node) -> Mapping[str, str]:
         """Return the environment variables that a node gets in addition to the inherited ones."""
@@ -594,7 +579,7 @@ class UserSystem(Proxied, Machines, Operator):
 
     def _died(self, death: Death) -> None:
         self._serving.discard(death.name)
-        _require_launched(death.name, death.last_log_lines)
+        require_launched(death.name, death.last_log_lines)
         if self._has_refused(death) or self._has_departed(death.name):
             return
         if self.on_death is None:
@@ -602,30 +587,3 @@ class UserSystem(Proxied, Machines, Operator):
         else:
             damaged = " (its files are damaged)" * self._files[NodeId(death.name)].damaged
             self.on_death(death.name, describe(death.status) + damaged, death.last_log_lines)
-
-
-def _require_launched(node: str, lines: Sequence[str]) -> None:
-    """Raise ``OutOfControl`` if the last log lines of a node blame its end on our launcher."""
-    for line in lines:
-        if CANNOT in line:
-            raise OutOfControl(f"cannot run {node}:{line.partition(CANNOT)[2]}")
-
-
-def _hand_over(directory: Path, user: str) -> None:
-    """Make ``user`` the owner of ``directory``.
-
-    Raises:
-        BadInput: There is no such user, or the user cannot access a directory above it.
-    """
-    try:
-        account = pwd.getpwnam(user)
-        shutil.chown(directory, account.pw_uid, account.pw_gid)
-        with seeing_files_as(account.pw_uid, account.pw_gid):
-            list(directory.iterdir())
-    except KeyError:
-        raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
-    except PermissionError as error:
-        raise BadInput(
-            f"--store: the user {user!r}, who runs the nodes, cannot access {directory}; choose a"
-            " directory that every user can access, such as /tmp/runs"
-        ) from error

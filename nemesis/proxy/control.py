@@ -169,11 +169,6 @@ class ProxyLayer:
         for proxy in self._toward(node, service):
             proxy.retarget(host, port)
 
-    def untarget(self, node: str) -> None:
-        """Record that ``node`` has stopped listening: new connections to it are refused."""
-        for proxy in self._toward(node):
-            proxy.untarget()
-
     def counts(self, link: Link) -> LinkCounts:
         """Return what happened on ``link`` since the layer was made."""
         return self._gate(link).snapshot

@@ -62,10 +62,6 @@ class Proxy:
         """Send new connections to ``port`` on ``host``, which must be an IPv4 address."""
         self._target = (host, port)
 
-    def untarget(self) -> None:
-        """Record that the target stopped listening: new connections are reset from now on."""
-        self._target = None
-
     @property
     def connections(self) -> int:
         return len(self._connections)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import copy
 import sys
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final, Self, assert_never
 
@@ -77,6 +78,7 @@ class GossipRaft(System):
         self._policy = policy_of(clients_of(options))
         self._damage_rng = options.stream("damage")
         self._security: Security | None = None
+        self._closing = AsyncExitStack()
         self._hurt: set[str] = set()
         """The nodes whose data were lost or damaged, and which have not answered since."""
         if options.tls:
@@ -109,12 +111,14 @@ class GossipRaft(System):
         run = _run_of(nodes[0])
         self._cluster = run.name
         self._client_log = ClientLog(run / "clients.jsonl")
+        self._closing.callback(self._client_log.close)
         addresses = {NodeId(node.name): _address(node) for node in nodes}
         self.control = Control(addresses, self._cluster, self._security)
+        self._closing.push_async_callback(self.control.disconnect, *addresses)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
-        await self.control.disconnect(*_names(nodes))
-        self._client_log.close()
+        del nodes
+        await self._closing.aclose()
 
     def connect(self, node: Node) -> SessionClient:
         routes = {**node.peers, node.name: _address(node)}

@@ -10,10 +10,10 @@ from typing import Final, TypeVar
 
 from hearsay.system_under_test.machine import MachineCondition
 from hearsay.system_under_test.processes.owner import as_user
+from hearsay.system_under_test.processes.ports import LOOPBACK
 
 Value = TypeVar("Value")
 
-LOOPBACK: Final = "127.0.0.1"
 _LINES_MAX: Final = 5
 
 

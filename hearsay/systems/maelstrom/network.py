@@ -12,7 +12,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.systems.interface.node import LOOPBACK, Node
+from hearsay.system_under_test.processes.ports import LOOPBACK
+from hearsay.systems.interface.node import Node
 from hearsay.systems.maelstrom.host import NodeLaunch
 from hearsay.systems.maelstrom.services import MALFORMED, all_services, error
 

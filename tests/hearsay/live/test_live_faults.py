@@ -49,7 +49,7 @@ from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Lift, tell
 from hearsay.system_under_test.machine import Full, SlowToSync
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import RunClock, deadline_after, pause
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
@@ -67,7 +67,7 @@ asyncio.run(tell(pathlib.Path(sys.argv[1]), Impose(PowerLoss(torn=False))))
 class Watched:
     """A live cluster, and what its nodes have logged."""
 
-    def __init__(self, raft: GossipRaft, system: UserSystem, directory: Path) -> None:
+    def __init__(self, raft: GossipRaft, system: SystemRunner, directory: Path) -> None:
         self.statuses = raft.control.statuses
         self.system = system
         self.deaths: list[str] = []
@@ -121,7 +121,7 @@ class Watched:
 async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
     nodes = tmp_path_factory.mktemp("run") / "nodes"
     raft = GossipRaft().for_run(RunOptions(nodes=3, seed=1))
-    async with UserSystem(raft, 3, nodes, random.Random(1), workload="register") as system:
+    async with SystemRunner(raft, 3, nodes, random.Random(1), workload="register") as system:
         cluster = Watched(raft, system, nodes)
         await cluster.settle()
         for _ in range(5):

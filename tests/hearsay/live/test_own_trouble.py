@@ -27,7 +27,7 @@ from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.systems import client, processes
 from hearsay.systems.log_alarms import LogWatch
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.workloads.generators.base import Stagger
 
 pytestmark = pytest.mark.live
@@ -199,7 +199,7 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
 
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
     deaths: list[object] = []
-    async with UserSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(Idle(), 1, tmp_path, random.Random(1)) as system:
         system.on_death = lambda *death: deaths.append(death)
         await system.kill(*system.nodes)
         (tmp_path / "n0" / "broken").touch()

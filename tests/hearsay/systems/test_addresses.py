@@ -13,7 +13,7 @@ import pytest
 from hearsay import Client, Node, System
 from hearsay.system_under_test.conditions import Refusing
 from hearsay.system_under_test.control import Link
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -58,7 +58,7 @@ class KnowsItself(System):
 
 
 async def test_a_node_finds_itself_at_each_start(tmp_path: Path) -> None:
-    async with UserSystem(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
         await system.kill(*system.nodes)
         await system.start(*system.nodes)
         assert await system.unreachable() is None
@@ -86,7 +86,7 @@ class Bypassing(System):
 
 async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) -> None:
     user_system = Bypassing()
-    async with UserSystem(user_system, 3, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(user_system, 3, tmp_path, random.Random(1)) as system:
         for peer in ("n1", "n2"):
             proxy = user_system.nodes["n0"].peers[peer].split(":")[1]
             await asyncio.to_thread(user_system.dial, "n0", proxy)

@@ -16,7 +16,7 @@ from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from tests.processes import ROOT, wait_until_dead
 
 pytestmark = pytest.mark.live
@@ -81,9 +81,9 @@ def survivors(mark: str) -> Iterator[int]:
                 yield int(entry.name)
 
 
-def run_of(program: str, path: Path) -> tuple[UserSystem, str]:
+def run_of(program: str, path: Path) -> tuple[SystemRunner, str]:
     mark = f"mark-of-{path}"
-    return UserSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
+    return SystemRunner(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
 
 
 @pytest.mark.parametrize(

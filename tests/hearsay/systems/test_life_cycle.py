@@ -17,7 +17,7 @@ from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
 from hearsay.systems import processes
 from hearsay.systems.file import with_defaults
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.workloads.client_options import Contact
 
 WAITS_FOR_ALL = """
@@ -67,7 +67,7 @@ class Sharded(Together):
 
 
 async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
-    async with UserSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(Together(), 2, tmp_path, random.Random(1)) as system:
         await undo(await inject(Kill(All()), system, random.Random(1)), system)
         assert await system.unreachable() is None
         assert [node.starts for node in system._direct] == [2, 2]
@@ -79,7 +79,7 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
 ) -> None:
     monkeypatch.setattr(processes, "LONE_START_MAX_S", 0.2)
     deaths: list[object] = []
-    async with UserSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(Together(), 2, tmp_path, random.Random(1)) as system:
         system.on_death = lambda *death: deaths.append(death)
         first, second = system.nodes
         await system.kill(first)
@@ -96,7 +96,7 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
 
 @pytest.mark.parametrize("contact", Contact)
 async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: Contact) -> None:
-    async with UserSystem(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
+    async with SystemRunner(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
         await system._follow_leader()
         answers = set()
         for number in range(3):

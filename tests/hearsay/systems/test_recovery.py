@@ -12,7 +12,7 @@ import pytest
 from hearsay import Client, Node, System
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems import processes
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -43,7 +43,7 @@ class Recovering(System):
 
 async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
     recovering = Recovering()
-    async with UserSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(recovering, 1, tmp_path, random.Random(1)) as system:
         (node,) = system.nodes
         await system.kill(node)
         recovering.refusals_left = 3
@@ -56,7 +56,7 @@ async def test_a_node_that_never_recovers_does_not_stop_the_run(
 ) -> None:
     monkeypatch.setattr(processes, "RECOVERY_MAX_S", 0)
     recovering = Recovering()
-    async with UserSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(recovering, 1, tmp_path, random.Random(1)) as system:
         (node,) = system.nodes
         await system.kill(node)
         recovering.refusals_left = 1_000_000
@@ -69,7 +69,7 @@ async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
         def leader(self, nodes: Sequence[Node]) -> str:
             return nodes[0].address_of("n0")
 
-    async with UserSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(Misled(), 1, tmp_path, random.Random(1)) as system:
         assert await system.leader() is None
         assert "the nodes are n0" in str(system.guarded.wrong)
 
@@ -103,5 +103,5 @@ async def test_a_node_that_ends_before_the_run_says_why(
     tmp_path: Path, script: str, said: str
 ) -> None:
     with pytest.raises(ProcessFailed, match=said) as failed:
-        await UserSystem(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
+        await SystemRunner(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
     assert "earlier process" not in str(failed.value)

@@ -12,7 +12,7 @@ import pytest
 
 from hearsay import Client, Node, System
 from hearsay.system_under_test.control import Link
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -76,7 +76,7 @@ class Greeters(System):
 
 async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Path) -> None:
     greeters = Greeters()
-    async with UserSystem(greeters, 3, tmp_path, random.Random(1)) as system:
+    async with SystemRunner(greeters, 3, tmp_path, random.Random(1)) as system:
         assert len({tuple(addresses) for addresses in greeters.greetings.values()}) == 1
         for one, other in combinations(system.nodes, 2):
             broken = await system.reset([Link(one, other)])

@@ -11,7 +11,7 @@ import pytest
 from hearsay import Call, Failed, Node, Ok, Outcome, Wait, Write
 from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.control import CLIENTS
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.workloads.client_options import Contact
 from tests.hearsay.live.test_own_trouble import Idle
 
@@ -41,7 +41,9 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
     tmp_path: Path, smart: bool
 ) -> None:
     system = Redirected(smart=smart)
-    async with UserSystem(system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING) as nodes:
+    async with SystemRunner(
+        system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING
+    ) as nodes:
         await nodes.kill(nodes.nodes[0])
         client = nodes.client(ProcessId(7), 0)
         first, second = [await client.call(Write("k", value)) for value in (1, 2)]
@@ -65,7 +67,7 @@ class Stuck(Idle):
 
 
 async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
-    async with UserSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
+    async with SystemRunner(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
         assert await nodes.unreachable() is None
         waits = (Wait("n0", (), "it waits for its disk"),)
         assert await nodes.settle(0) == (False, "n0 lags", waits)

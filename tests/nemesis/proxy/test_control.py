@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import socket
 from itertools import permutations
 
 import pytest
@@ -114,7 +115,8 @@ async def test_news_of_an_end_does_not_cross_a_cut(
 
 
 async def test_a_refusal_does_not_cross_a_cut(cluster: Cluster) -> None:
-    cluster.layer.untarget("b")
+    with socket.create_server(("127.0.0.1", 0)) as closed_soon:
+        cluster.layer.retarget("b", *closed_soon.getsockname())
     await cluster.layer.impose([BA], CUT)
     near = await cluster.dial("a", "b")
     near.send(b"x" * MEBIBYTE)

@@ -76,11 +76,6 @@ async def is_refused(cluster: Cluster) -> None:
     assert cluster.layer.counts(Link("a", "b")).connections_opened == 1
 
 
-async def test_nobody_at_the_target_refuses(cluster: Cluster) -> None:
-    cluster.layer.untarget("b")
-    await is_refused(cluster)
-
-
 async def test_a_dead_target_refuses(cluster: Cluster) -> None:
     with socket.create_server(("127.0.0.1", 0)) as closed_soon:
         port = closed_soon.getsockname()[1]

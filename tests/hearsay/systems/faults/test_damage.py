@@ -19,7 +19,7 @@ from hearsay.system_under_test.names import NodeId
 from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
@@ -29,7 +29,7 @@ SYSTEM = ROOT / "tests" / "hearsay" / "systems" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
 
 
-class Watched(UserSystem):
+class Watched(SystemRunner):
     """A system with helpers to read the set at key "k1" on a node, and to add elements to it.
 
     ``deaths`` gets a string with the node's name and exit status whenever a node's process dies.

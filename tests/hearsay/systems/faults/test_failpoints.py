@@ -16,7 +16,7 @@ from hearsay import Evidence, Node, UserCodeFailed
 from hearsay.failpoints import Bumped, Failpoint, Full, Moment, ReadOnly, SteadyClock
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.interface.system import Damage
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import pause
 from tests.hearsay.live.test_own_trouble import Idle
 
@@ -61,16 +61,16 @@ class Inline(Obedient):
 
 
 @asynccontextmanager
-async def running(system: Obedient, folder: Path) -> AsyncIterator[tuple[UserSystem, list[str]]]:
+async def running(system: Obedient, folder: Path) -> AsyncIterator[tuple[SystemRunner, list[str]]]:
     """Run one node; also give the list of its deaths."""
     deaths: list[str] = []
-    async with UserSystem(system, 1, folder, random.Random(1)) as nodes:
+    async with SystemRunner(system, 1, folder, random.Random(1)) as nodes:
         nodes.on_death = lambda node, *_: deaths.append(node)
         system.heard.clear()
         yield nodes, deaths
 
 
-async def die(nodes: UserSystem) -> None:
+async def die(nodes: SystemRunner) -> None:
     """End the node's process behind the harness's back."""
     process = nodes._members[N0].process
     assert process is not None

@@ -21,7 +21,7 @@ from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 from hearsay.systems.faults import operator
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -95,11 +95,11 @@ class Elsewhere(System):
         self.do("unlock", node)
 
 
-def running(made: System, directory: Path) -> UserSystem:
-    return UserSystem(made, 3, directory, random.Random(1))
+def running(made: System, directory: Path) -> SystemRunner:
+    return SystemRunner(made, 3, directory, random.Random(1))
 
 
-async def hit(system: UserSystem, what: Fault, *held: Injected) -> Injected:
+async def hit(system: SystemRunner, what: Fault, *held: Injected) -> Injected:
     return await inject(what, system, random.Random(1), held)
 
 

@@ -18,7 +18,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import UserSystem
+from hearsay.systems.processes import SystemRunner
 from tests.hearsay.cli.hearsay import hearsay_here
 
 pytestmark = pytest.mark.live
@@ -39,12 +39,12 @@ def running(command: str) -> System:
 
 def cluster(
     directory: Path, workload: str, command: str, *, nodes: int = 3
-) -> AbstractAsyncContextManager[UserSystem]:
+) -> AbstractAsyncContextManager[SystemRunner]:
     rng = random.Random(1)
-    return UserSystem(running(command), nodes, directory, rng, workload=workload)
+    return SystemRunner(running(command), nodes, directory, rng, workload=workload)
 
 
-async def broadcast_in_a_partition(system: UserSystem) -> None:
+async def broadcast_in_a_partition(system: SystemRunner) -> None:
     """Send 1, cut n0 off, then send 2; check that only n0 misses the 2."""
     client = system.client(PROCESS, 1)
     assert await client.call(Add("k0", 1)) == Ok()
@@ -94,7 +94,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
     second = running(program("storing.py"))
     for run in ("first", "second"):
         directory, rng = tmp_path / run, random.Random(1)
-        async with UserSystem(second, 1, directory, rng, workload="unique-ids") as system:
+        async with SystemRunner(second, 1, directory, rng, workload="unique-ids") as system:
             client = system.client(PROCESS, 0)
             assert await client.call(GenerateId("ids")) == Ok((1,))
             await client.close()
