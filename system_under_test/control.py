@@ -35,6 +35,9 @@ CLIENTS = "clients"
 class Evidence:
     """The observed effect of a fault on the system.
 
+    For example, ``Evidence("failed 12 writes", effect=True)``.  A fault whose ``effect`` is false
+    does not count as tested.
+
     Attributes:
         words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
         effect: True if the fault took effect on the system; ``None`` if that is unknown.

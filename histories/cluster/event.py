@@ -114,7 +114,8 @@ class LogAlarm(Struct, frozen=True, kw_only=True, tag_field="event", tag="log_al
 class Wait(Struct, frozen=True):
     """A node that still waits for other nodes after all faults were healed.
 
-    ``awaits`` names those nodes, as far as they are known; ``reason`` says why it waits.
+    ``awaits`` names those nodes, as far as they are known; ``reason`` says why it waits:
+    ``Wait("n2", ("n0",), "it lacks 40 entries")``.
     """
 
     node: str

@@ -24,8 +24,9 @@ class InnerCall(NamedTuple):
 class Multiplexed(Protocol):
     """The interface to a system's format for packing many calls into the messages of one stream.
 
-    Each request has a number, which its reply repeats. Numbers from ``COPY`` upward are reserved
-    for the duplicate requests that the relay injects.
+    Set ``System.messages`` to an object with these methods, and proxies disturb each call in a gRPC
+    stream by itself.  Each request has a number, which its reply repeats.  Numbers from 2**62
+    (``COPY``) upward are reserved for the duplicate requests that the relay injects.
     """
 
     def carries(self, method: str) -> bool:
@@ -45,11 +46,14 @@ class Multiplexed(Protocol):
             ValueError: ``message`` does not decode as replies.
         """
 
-    def join_requests(self, calls: Sequence[InnerCall]) -> bytes: ...
+    def join_requests(self, calls: Sequence[InnerCall]) -> bytes:
+        """Return the message that holds these requests."""
 
-    def join_replies(self, calls: Sequence[InnerCall]) -> bytes: ...
+    def join_replies(self, calls: Sequence[InnerCall]) -> bytes:
+        """Return the message that holds these replies."""
 
-    def renumber(self, request: InnerCall, number: int) -> InnerCall: ...
+    def renumber(self, request: InnerCall, number: int) -> InnerCall:
+        """Return a copy of ``request`` that has this number."""
 
     def failure(self, number: int, status: int, details: str) -> InnerCall:
         """Return a reply that ends the call ``number`` with this gRPC status."""

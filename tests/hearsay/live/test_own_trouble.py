@@ -19,6 +19,7 @@ from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran
 from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
+from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live import run as live
 from hearsay.live.loop_errors import LoopErrors
 from hearsay.nemesis.proxy.connection import Connection
@@ -26,6 +27,7 @@ from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.systems import client, processes
+from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.processes import SystemRunner
 from hearsay.workloads.generators.base import Stagger
@@ -102,6 +104,13 @@ def test_an_exception_in_hearsay_ends_the_run(
     assert code == 4
     assert "a bug in Hearsay" in said
     assert "it is broken" in said
+
+
+async def test_an_exception_in_the_built_in_system_is_not_blamed_on_the_user() -> None:
+    guarded = GuardedSystem(GossipRaft())  # Without ``for_run`` it has no connections to ask.
+    with pytest.raises(AttributeError):
+        await guarded.leader(())
+    assert guarded.wrong is None
 
 
 async def test_report_of_asyncio_about_itself_ends_nothing() -> None:
