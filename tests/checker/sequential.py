@@ -6,7 +6,7 @@ The near-linear algorithms are tested against them, so they share no code with t
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent, Model
@@ -39,7 +39,7 @@ Run: TypeAlias = Callable[[State, Call], tuple[Answer, State] | None]
 class Sequential(Model[State]):
     """A model whose field ``run`` is a function that executes one call on a state (a tuple)."""
 
-    name: str
+    name: str = field()  # Not the default of ``Model``.
     initial: State
     run: Run
     agree: Callable[[Call, Answer, Answer], bool] = lambda _, given, right: (
