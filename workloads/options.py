@@ -106,9 +106,10 @@ class Option:
         try:
             value = msgspec.convert(known, self.kind, strict=False, dec_hook=lambda to, it: to(it))
         except (msgspec.ValidationError, ValueError, TypeError) as error:
-            wanted = "one of" if self.words else "of the type"
-            problem = f"{text!r} is not {wanted} {replace(self, bounds=None).range}"
-            raise BadOption(self.name, problem) from error
+            wanted = f"one of {self.range}" if self.words else f"of the type {self.range}"
+            if self.bounds is not None:
+                wanted = "a whole number" if self.kind is int else "a number"
+            raise BadOption(self.name, f"{text!r} is not {wanted}") from error
         if self.bounds is not None and not self.bounds[0] <= value <= self.bounds[1]:
             raise BadOption(self.name, f"{value} is not in the range {self.range}")
         return value
