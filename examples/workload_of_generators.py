@@ -1,32 +1,39 @@
 """A workload made of generators: phases, a pause, and clients with different jobs.
 
-hearsay run --system examples/workload.py --workload examples/workload_of_generators.py:Restocking
+hearsay run --system examples/run.py:Store --workload examples/workload_of_generators.py:News
 """
 
 from itertools import count
-
-from workload import Delete, Put, Shelf, system
+from pathlib import Path
 
 import hearsay
-from hearsay import Workload
+from hearsay import Model, Read, Workload, Write
 from hearsay import generators as g
 
 
-class Restocking(Workload):
-    """Two clients restock a shelf, slowly, while all others take from it."""
+class Headline(Model):
+    initial = None
 
-    model = Shelf()
+    def apply(self, headline, call):
+        return (call.value, None) if isinstance(call, Write) else (headline, headline)
+
+
+class News(Workload):
+    """Two clients change a headline, slowly, while all others read it."""
+
+    model = Headline()
 
     def generator(self, rng):
-        puts = (Put("shelf", item) for item in count(1))
+        writes = (Write("headline", number) for number in count(1))
         return g.phases(
-            g.until_ok(g.repeat(Put("shelf", 0))),
+            g.until_ok(g.repeat(Write("headline", 0))),
             g.sleep(0.1),
-            g.reserve((2, g.delay(0.05, puts)), rest=g.repeat(Delete("shelf"))),
+            g.reserve((2, g.delay(0.05, writes)), rest=g.repeat(Read("headline"))),
         )
 
 
 if __name__ == "__main__":
-    run = hearsay.run(system, workload=Restocking(), faults="none", time=1)
+    store = Path(__file__).with_name("run.py:Store")
+    run = hearsay.run(store, workload=News(), faults="none", time=1)
     print(run)
     assert run.verdict
