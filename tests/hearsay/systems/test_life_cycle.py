@@ -12,6 +12,7 @@ import pytest
 from hearsay import Call, Node, Ok, Outcome, Read, System
 from hearsay.errors import BadInput
 from hearsay.histories.op import ProcessId
+from hearsay.loading import name_of, naming
 from hearsay.nemesis.fault import Kill
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
@@ -107,11 +108,16 @@ async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: C
         assert (await inject(Kill(Role("shard")), system, random.Random(1))).nodes == ("n0",)
 
 
+def nodes_of(typed: dict[str, int], system: System) -> object:
+    with naming():
+        return with_defaults({**typed, "system": name_of(system, System, "system")})["nodes"]
+
+
 def test_roles_fix_the_number_of_nodes() -> None:
     system = Sharded()
     system.roles = {"router": 1, "shard": 3}
-    assert with_defaults({}, system)["nodes"] == with_defaults({"nodes": 4}, system)["nodes"] == 4
-    assert with_defaults({"nodes": 5}, Together())["nodes"] == 5
+    assert nodes_of({}, system) == nodes_of({"nodes": 4}, system) == 4
+    assert nodes_of({"nodes": 5}, Together()) == 5
 
 
 @pytest.mark.parametrize(
@@ -130,4 +136,4 @@ def test_wrong_roles_and_limits_are_refused(
     attributes: dict[str, object], typed: dict[str, int], said: str
 ) -> None:
     with pytest.raises(BadInput, match=said):
-        with_defaults(typed, type("Wrong", (Sharded,), attributes)())
+        nodes_of(typed, type("Wrong", (Sharded,), attributes)())

@@ -12,7 +12,6 @@ from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_trace
 from hearsay.lab.diagnosis.simulated_messages import AROUND_NS, CapturedMessages, capture
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Simulated, simulate
-from hearsay.workloads.catalogue import workload
 
 PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 MOMENT = 3_000_000_000
@@ -78,7 +77,7 @@ def test_traces_tell_where_a_write_was_acknowledged(
 ) -> None:
     simulated, captured = heard
     history, options = simulated.history(), PLAN.options
-    writes = writes_of(history, workload(options.workload))
+    writes = writes_of(history, options.workload)
     routes = routes_from_traces(options, history, simulated.traces, writes)
     seen = routes_from_attempts(by_operation(history, captured.attempts))
     assert len(routes) == len(history.ops)
