@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from hearsay.checker.base import Model
+from hearsay.checker.models.catalogue import MODELS
 from hearsay.errors import BadInput
 from hearsay.histories.call import Call
 from hearsay.loading import load
@@ -105,8 +106,8 @@ def _problem_of(chosen: Any) -> str:
     name, model, checkers = chosen.name, chosen.model, chosen.checkers
     if not isinstance(name, str) or not re.fullmatch(r"\w[\w-]*", name):
         return f".name is {name!r}; use letters, digits, '-' and '_'"
-    if model is not None and not isinstance(model, Model):
-        return f".model is {model!r}, not an instance of a hearsay.Model"
+    if model not in (None, *MODELS) and not isinstance(model, Model):
+        return f".model is {model!r}, not an instance of a hearsay.Model or a stock model's name"
     if not isinstance(checkers, Collection) or not all(map(_is_checker, checkers)):
         return f".checkers is {checkers!r:.80}, not a tuple of functions; one needs a comma"
     if model is None and not checkers:

@@ -59,7 +59,8 @@ class Workload:
     Attributes:
         name: The name for ``--workload`` and for the folder of its runs: letters, digits, "-" and
             "_".  By default the name of the class, such as "job-queue" for ``JobQueue``.
-        model: A ``Model``: the history must be linearizable for it, or satisfy ``--condition``.
+        model: A ``Model``, or a name from ``hearsay models``: the history must be linearizable for
+            it, or satisfy ``--condition``.
             Like ``checkers``, it may be a property that depends on options.
         checkers: Functions that take the ``History`` and yield or return its anomalies; see
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
@@ -78,7 +79,7 @@ class Workload:
     if TYPE_CHECKING:  # A subclass may make each of these a property.
 
         @property
-        def model(self) -> Model[Any] | None: ...
+        def model(self) -> Model[Any] | str | None: ...
 
         @property
         def checkers(self) -> Sequence[Checker | CheckerFunction]: ...

@@ -11,6 +11,7 @@ from typing import Final, cast
 from hearsay.checker.base import Checker
 from hearsay.checker.functions import checkers_for
 from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
@@ -149,7 +150,8 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
 
 def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
     """Return the checkers of a workload: that of its model, its own, and that it did enough."""
-    judges: list[Checker] = [] if chosen.model is None else [LinearizabilityChecker(chosen.model)]
+    model = MODELS[chosen.model](None) if isinstance(chosen.model, str) else chosen.model
+    judges: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
     judges += checkers_for(chosen.checkers, beside=judges)
     enough = VacuityChecker(
         acknowledged_min=chosen.acknowledged_min,

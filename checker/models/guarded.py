@@ -14,7 +14,7 @@ from hearsay.histories.call import Call, Ok, StoredCall, Value
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_call
-from hearsay.histories.values import FrozenDict
+from hearsay.histories.values import freeze
 from hearsay.mistakes import UserCodeFailed, blaming, mistake_in
 
 _KNOWN_MAX: Final = 200_000
@@ -175,7 +175,9 @@ def with_first_states(history: History, model: Model[Any], contents: Any) -> His
     else:
         states = {op.call.key: contents for op in history.ops}
     # The history's own calls are restored before a model sees them, so only these stay stored.
-    calls = (StoredCall("begin", FrozenDict(key=key, state=state)) for key, state in states.items())
+    calls = (
+        StoredCall("begin", freeze({"key": key, "state": each})) for key, each in states.items()
+    )
     return replace(history, initial=InitialState(states, tuple((call, Ok()) for call in calls)))
 
 

@@ -68,7 +68,7 @@ class _Walk:
     dicts: dict[int, dict[object, object]] = dataclasses.field(default_factory=dict)
 
     def contents(self, part: Any) -> Hashable:
-        kind = type(part)
+        kind: Any = type(part)
         if kind in _ATOMS:
             return cast("Hashable", part)
         if kind is FrozenDict:

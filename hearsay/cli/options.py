@@ -52,7 +52,8 @@ StalenessOption = Annotated[
 ModelOption = Annotated[
     str | None,
     typer.Option(
-        help="Kind of object that the file is about: cas-register, queue, set, mutex ...",
+        help="Kind of object that the file is about: cas-register, queue, set, mutex ...;"
+        " or your own, as FILE.py:NAME.",
         autocompletion=one_of("checker.models.catalogue:MODELS"),
     ),
 ]

@@ -15,6 +15,7 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 from hearsay.live.executor import Watcher
+from hearsay.mistakes import UserCodeFailed
 
 STATES_MAX = 20_000
 """The linearizability check may try at most this many states for each new answer.
@@ -58,9 +59,9 @@ class StopOnViolation:
             return
         try:
             anomaly = self._judge(self._monitor, event)
-        except ForeignCall:
-            # The model does not know this call.  The final verdict will say so; until then the run
-            # goes on without a monitor.
+        except (ForeignCall, UserCodeFailed):
+            # The model does not know this call, or has a mistake.  The final check will say so;
+            # until then the run goes on without a monitor.
             self._monitor = None
             return
         if anomaly is not None:

@@ -9,11 +9,24 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import count, permutations
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hearsay import Call, Choice, Inconsistent, Indeterminate, Model, Ok, Read, Write
+import hearsay
+from hearsay import (
+    BadInput,
+    Call,
+    Choice,
+    Inconsistent,
+    Indeterminate,
+    Model,
+    Ok,
+    Read,
+    Workload,
+    Write,
+)
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -143,6 +156,8 @@ def random_jobs(rng: random.Random, size: int, wrong: float) -> History:
                 if not is_lost:
                     ops[at] = replace_fields(ops[at], outcome=outcome, completed=now)
                 client[:] = [next(fresh) if is_lost else process]
+            case _:
+                pass
     return History.of(ops)
 
 
@@ -306,6 +321,32 @@ def test_each_key_begins_in_the_state_that_is_given(condition: Condition | None)
             assert isinstance(WeakerChecker(model, condition).check(begun, Budget()), kind)
 
 
+def test_a_model_in_a_file_judges_another_tools_history(tmp_path: Path) -> None:
+    (tmp_path / "h.edn").write_text(
+        '{:process 0 :type :invoke :f :take}\n{:process 0 :type :ok :f :take :value "a"}\n'
+    )
+    file, model = tmp_path / "h.edn", f"{__name__}:Jobs"
+    verdict = hearsay.check(file, model=model)
+    assert "These operations show it, given the answers before them" in str(verdict)
+    assert hearsay.check(file, model=model, initial=["a"])
+    for initial in (3, "unknown"):
+        with pytest.raises(BadInput, match="--initial"):
+            hearsay.check(file, model=model, initial=initial)
+
+
+def test_a_workload_names_a_stock_model() -> None:
+    class Reads(Workload):
+        name = "reads"
+        model = "register"
+
+        def calls(self, _: random.Random) -> Any:
+            yield Read("x")
+
+    text = "0: write x 1 [0, 1]\n0: read x -> {} [2, 3]"
+    assert hearsay.check(parse_history(text.format(1)), workload=Reads())
+    assert not hearsay.check(parse_history(text.format(2)), workload=Reads())
+
+
 def _fails(*_: object) -> Any:
     raise KeyError("oops")
 
@@ -328,7 +369,7 @@ MISTAKES: dict[str, dict[str, Callable[..., Any]]] = {
         "apply": lambda _, state, __: (state + 1, 1),
         "observes_only": lambda *_: True,
     },
-    "did not return within": {"apply": lambda *_: [None for _ in count() if False]},
+    "did not return within": {"apply": lambda *_: [at for at in count() if at < 0]},
 }
 
 

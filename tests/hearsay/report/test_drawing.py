@@ -76,3 +76,11 @@ def test_long_evidence_keeps_what_completed_last_and_counts_the_rest() -> None:
 
 def test_evidence_from_elsewhere_draws_nothing() -> None:
     assert draw(History.of([op(0, 0, 0, 1)]), (7,)) is None
+
+
+def test_the_culprit_is_marked_even_if_another_operation_ends_later() -> None:
+    history = History.of([op(0, 0, 0, 5), op(1, 1, 1, 9)])
+    marked, by_default = draw(history, (0, 1), 0), draw(history, (0, 1))
+    assert marked is not None
+    assert by_default is not None
+    assert marked.guides[1] < by_default.guides[1]
