@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Final, Generic, Protocol, TypeGuard, TypeVar, cast, runtime_checkable
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Final,
+    Generic,
+    Protocol,
+    TypeGuard,
+    TypeVar,
+    cast,
+    runtime_checkable,
+)
 
 from hearsay.checker.verdict import Observations, Verdict
 from hearsay.histories.call import Call, GenerateId, Ok, Txn
@@ -38,6 +48,15 @@ class Choice(Generic[State]):
     """
 
     states: Collection[State]
+
+
+class _ClassName:
+    """The ``name`` of a model that gives none: that of its class."""
+
+    def __get__(self, model: object, kind: type) -> str:
+        if model is None:  # Else ``dataclass`` would take it for the default of a field ``name``.
+            raise AttributeError("name")
+        return kind.__name__
 
 
 class Model(Generic[State]):
@@ -90,10 +109,8 @@ class Model(Generic[State]):
     name: str
     independent_keys: bool = False
 
-    def __init_subclass__(cls) -> None:
-        super().__init_subclass__()
-        if "name" not in vars(cls):
-            cls.name = cls.__name__
+    if not TYPE_CHECKING:
+        name = _ClassName()
 
     def apply(self, state: State, call: Any) -> tuple[State, object] | Inconsistent:
         """Return the state after ``call``, and the answer that the call gets.

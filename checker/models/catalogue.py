@@ -100,7 +100,7 @@ def stock_base(model: Model[Any]) -> str | None:
     """Return the name of the stock model that ``model`` is or inherits from, if there is one."""
     kinds = type(model.model if isinstance(model, StandIn) else model).__mro__
     ours = (kind for kind in kinds if kind.__module__.startswith(f"{__package__}."))
-    return next((name for kind in ours if (name := vars(kind)["name"]) in MODELS), None)
+    return next((name for kind in ours if (name := vars(kind).get("name")) in MODELS), None)
 
 
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:

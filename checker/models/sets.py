@@ -100,8 +100,6 @@ class SetModel(Model[SetState]):
 class RepeatingSet(SetModel):
     """A set whose reads may list an element more than once."""
 
-    name = "set"
-
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):

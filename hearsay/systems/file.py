@@ -122,7 +122,7 @@ def load_system(where: str) -> System:
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
         raise BadInput(f"--system: {not_one_of(where, SYSTEMS)}")
-    return load(where, System, "--system")
+    return load(where, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
 
 
 def _system_for(options: RunOptions) -> System:

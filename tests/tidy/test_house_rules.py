@@ -38,6 +38,7 @@ BANNED_CALLS = {
 }
 # The allowed exceptions: file and call, with the reason.
 EXEMPT = {
+    ("checker/models/states.py", "hash"): "it defines __hash__, and no order depends on it",
     ("histories/values.py", "hash"): "it defines __hash__, and no order depends on it",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.monotonic_ns"): "it is the clock",
     ("benchmarks/measure.py", "time.monotonic_ns"): "it measures",

@@ -180,7 +180,7 @@ def serial(*exchanges: tuple[Call, object]) -> History:
     [(Jobs, Jobs), (JobsInDict, Jobs), (JobsInObject, Jobs), (LossyJobs, AllLossyJobs)],
 )
 def test_own_models_get_the_verdict_of_brute_force(model: Any, plain: Any) -> None:
-    rng, invalid = random.Random(model.name), 0
+    rng, invalid = random.Random(model.__name__), 0
     for _ in range(40):
         history = random_jobs(rng, 9, 0.3)
         verdict = check(history, model())
