@@ -157,7 +157,10 @@ def read_journal(path: Path) -> Journal:
 
 def unused_fields(line: bytes, event: Event) -> Iterable[str]:
     """Return the names of the fields in ``line`` that were lost when it became ``event``."""
-    kept = encode_event(event)
+    return _unused(line, encode_event(event))
+
+
+def _unused(line: bytes, kept: bytes) -> Iterable[str]:
     if line.startswith(kept):
         return ()
     return _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
@@ -222,9 +225,7 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
     except msgspec.ValidationError:  # Users' calls and nested values take the slow way.
         event = convert(msgspec.json.decode(line), Event)
         kept = encode_event(event)
-    if line.startswith(kept):
-        return event, ()
-    return event, _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
+    return event, _unused(line, kept)
 
 
 def _blocks(path: Path) -> Iterator[bytes]:

@@ -94,7 +94,7 @@ def _tagged(value: Any) -> Any:
             return {"$dict": sorted(map(to_json, value.items()), key=repr)}
         case float() if math.isinf(value):
             return {"$float": str(value)}
-        case tuple():
+        case tuple():  # It was a list.
             return to_json(value)
         case _:
             return value

@@ -183,6 +183,14 @@ def test_a_wrong_call_is_refused_with_what_is_wrong() -> None:
             history((call, ok()))
 
 
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize("value", [b"a", [1, [2]], [1, 2], {"a": 1}, {1}, float("inf")])
+def test_a_journal_of_any_size_keeps_values_in_stock_calls(value: Any, tmp_path: Path) -> None:
+    for made in (history((Write("x", value), ok())), history((stock.Read("x"), ok(value)))):
+        assert tuple(stored(made, tmp_path).ops) == made.ops
+
+
+@pytest.mark.usefixtures("both_ways")
 def test_stored_calls_are_shown_as_the_users_and_become_them_again(tmp_path: Path) -> None:
     read = stored(MIXED, tmp_path)
     shown = [describe_call(op.call) for op in read.ops]
