@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import linecache
+import re
 import sys
 import traceback
 from collections.abc import Iterator
@@ -89,7 +91,7 @@ def name_of(given: object, kind: type, option: str) -> str | None:
         (scope, name) for scope in _scopes(its_class) for name in scope if scope[name] is given
     )
     fallback = next(_scopes(its_class)), its_class.__name__
-    scope, name = next((each for each in holders if not each[1].startswith("_")), fallback)
+    scope, name = next((each for each in holders if _is_importable(*each)), fallback)
     file = scope.get("__file__") or ""
     place = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
     where = f"{place}:{name}"
@@ -98,6 +100,14 @@ def name_of(given: object, kind: type, option: str) -> str | None:
     except Raised as error:
         raise BadInput(f"{option}: {error}") from error
     return where
+
+
+def _is_importable(scope: dict[str, Any], name: str) -> bool:
+    """Return whether importing the module sets a variable; ``if __name__ == ...`` hides some."""
+    if scope.get("__name__") != "__main__" or "__file__" not in scope:
+        return not name.startswith("_")
+    lines = linecache.getlines(scope["__file__"])
+    return any(re.match(rf"(class )?{name}\b", line) for line in lines)
 
 
 def _scopes(its_class: type) -> Iterator[dict[str, Any]]:

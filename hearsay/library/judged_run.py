@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from hearsay.checker.base import Budget
+from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.cluster.event import FaultBegan
@@ -15,6 +16,7 @@ from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
 from hearsay.library.judgement import Judgement
 from hearsay.report.from_run import Stored, store_verdict
+from hearsay.report.text import reason_lines
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
@@ -75,6 +77,8 @@ class JudgedRun(Judgement):
 
     def _lines(self) -> Iterator[str]:
         yield from Judgement._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
+        if not self.anomalies:  # A client's exceptions show only here.
+            yield from reason_lines(reasons_of(self.history))
         if self.incomplete is not None:
             yield f"The run is incomplete: {self.incomplete.reason}."
         if self.path is not None:

@@ -6,9 +6,9 @@ import asyncio
 import signal
 import sys
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from os import PathLike
 from pathlib import Path
@@ -36,10 +36,11 @@ from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.systems.file import prepare, with_defaults
-from hearsay.systems.interface.settings import options_of
 from hearsay.systems.interface.system import System
 from hearsay.wall_clock import RunClock, fresh_seed
 from hearsay.workloads.base import Workload
+from hearsay.workloads.errors import BadOption
+from hearsay.workloads.options import Setting, options_of
 
 Answer = TypeVar("Answer")
 
@@ -119,14 +120,7 @@ def run(
     """
     use_kernel_cache()
     check_number("repeat", repeat)
-    options["system"] = name_of(system, System, "system")
-    options["workload"] = name_of(options.get("workload"), Workload, "workload")
-    if isinstance(options.get("schedule"), PathLike):
-        options["schedule"] = str(options["schedule"])
-    given = read_options(with_defaults(options))
-    if isinstance(system, System):
-        given["settings"] = _settings_of(system) | given.get("settings", {})
-    first = live_options(given.pop("seed", fresh_seed()), given)
+    first = _options_of(system, options)
     kept: JudgedRun | None = None
     for seed in range(first.seed, first.seed + repeat):
         made = make_run(
@@ -195,10 +189,30 @@ def make_run(
     return judged
 
 
-def _settings_of(system: System) -> dict[str, str]:
-    """Return the options that are set on the instance, so that the run's command repeats them."""
-    values = {name: vars(system).get(name) for name in options_of(system)}
-    return {name: str(it) for name, it in values.items() if type(it) in {bool, int, float, str}}
+def _options_of(system: object, typed: dict[str, Any]) -> RunOptions:
+    workload = typed.get("workload")
+    typed["system"] = name_of(system, System, "system")
+    typed["workload"] = name_of(workload, Workload, "workload")
+    if isinstance(typed.get("schedule"), PathLike):
+        typed["schedule"] = str(typed["schedule"])
+    given = read_options(with_defaults(typed))
+    # The command may name only the class of an object, so it must spell what the object has set.
+    if isinstance(system, System):
+        settings = {name: str(value) for name, value in _set_on(system, System)}
+        given["settings"] = settings | given.get("settings", {})
+    if isinstance(workload, Workload):
+        own = dict(_set_on(workload, Workload))
+        given["workload_options"] = own | given.get("workload_options", {})
+    return live_options(given.pop("seed", fresh_seed()), given)
+
+
+def _set_on(owner: object, base: type) -> Iterator[tuple[str, Setting]]:
+    """Yield the options that are set on an instance, if they can be typed."""
+    values = getattr(owner, "__dict__", {})
+    for option in options_of(owner, base):
+        with suppress(BadOption, KeyError):
+            if option.parse(option.default) == values[option.attribute]:
+                yield option.name, option.default
 
 
 def _complete(work: Coroutine[Any, Any, Answer]) -> Answer:

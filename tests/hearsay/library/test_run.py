@@ -35,9 +35,10 @@ class Cell(hearsay.Model):
 
 class Swaps(hearsay.Workload):
     model = Cell()
+    top: int = 1
     def calls(self, rng):
         while True:
-            yield Swap(rng.randrange(10**6))
+            yield Swap(rng.randrange(self.top))
 
 class Swapper(Client):
     def call(self, call):
@@ -50,9 +51,9 @@ class Mine(Store):
         return Swapper(node)
 
 async def cell():
-    mine = Mine()
-    mine.colour = "blue"
-    return hearsay.run(mine, workload=Swaps(), faults=[], time=1, concurrency=3, store=sys.argv[1])
+    mine, swaps = Mine(), Swaps()
+    mine.colour, swaps.top = "blue", 1000
+    return hearsay.run(mine, workload=swaps, faults=[], time=1, concurrency=3, store=sys.argv[1])
 
 run = asyncio.run(cell())
 assert run and run.verdict, run
@@ -68,6 +69,26 @@ print(run.command)
 def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) -> None:
     command = python("-c", NOTEBOOK, tmp_path)
     assert "--system __main__:Mine --set colour=blue" in command
+    assert "--option top=1000" in command
+
+
+SCRIPT = """
+from hearsay import System
+from hearsay.loading import name_of, naming
+
+class Mine(System): ...
+
+outside = Mine()
+if __name__ == "__main__":
+    inside = Mine()
+    with naming():
+        print(*(name_of(each, System, "system") for each in (outside, inside, Mine(), Mine)))
+"""
+
+
+def test_object_of_a_script_is_named_so_that_an_import_finds_it(tmp_path: Path) -> None:
+    (script := tmp_path / "script.py").write_text(SCRIPT)
+    assert python(script).split() == [f"{script}:outside", *[f"{script}:Mine"] * 3]
 
 
 @pytest.fixture
