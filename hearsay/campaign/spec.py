@@ -128,7 +128,7 @@ def read_spec(path: Path) -> tuple[Spec, str]:
         try:
             for given in combinations(matrix):
                 systems.add(given.get("system", BUILT_IN))
-                _check(Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)))
+                check_task(Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)))
         except BadInput as error:
             option, _, problem = str(error).removeprefix("--").partition(": ")
             names = {one.name: name for one, name, _ in _lists(matrix)}
@@ -228,7 +228,7 @@ def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
         yield str(error)
 
 
-def _check(task: Task) -> None:
+def check_task(task: Task) -> None:
     """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
     if task.live:
         options = task.options()

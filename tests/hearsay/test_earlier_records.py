@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.campaign.records import CampaignDirectory, CampaignRecord
-from hearsay.campaign.spec import tasks_of
+from hearsay.campaign.spec import check_task, tasks_of
 from hearsay.checker.base import Budget
 from hearsay.errors import BadInput
 from hearsay.files import read_json
@@ -46,6 +46,6 @@ def test_campaign_keeps_its_tasks_and_results(copied: Path) -> None:
         record = read_json(campaign.record, CampaignRecord)
         findings = campaign.read_findings()
     (task,) = tasks_of(record.spec, record.first_fresh)
-    task.check()
+    check_task(task)
     assert findings.ran[task.number].verdict == "invalid"
     assert findings.shrunk[task.number].story

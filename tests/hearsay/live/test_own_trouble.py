@@ -14,7 +14,7 @@ import pytest
 
 import hearsay
 from hearsay import Call, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
-from hearsay.campaign import work
+from hearsay.campaign import jobs, work
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran
 from hearsay.campaign.task import Task
@@ -223,11 +223,11 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
 ) -> None:
     (campaign := tmp_path / CAMPAIGNS / "c").mkdir(parents=True)
     (campaign / "campaign.json").touch()
-    place = work.WorkerSettings(
+    place = jobs.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
     monkeypatch.setattr(work, "make_run", broken)
-    ran = work.perform(place, work.Run(task=Task(number=0, live=True, seed=1, given={})))
+    ran = work.perform(place, jobs.Run(task=Task(number=0, live=True, seed=1, given={})))
     assert isinstance(ran, Ran)
     assert ran.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence
