@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.inspector import Inspector, ask, inspect_run, traces_of
+from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.judge import checks_of_journal, judge
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.runs.record import RunRecord
@@ -71,7 +71,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     journal = read_journal(run.journal)
     history = history_of(journal)
     inspector = inspect_run(run, record, journal.events, history)
-    traces = traces_of(inspector)
+    traces = ask(inspector.traces, kind=Mapping, each=Sequence)
     warnings = list(map(str, ask(inspector.warnings, kind=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")

@@ -15,6 +15,8 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
+from hearsay.histories.journal import Journal
+from hearsay.histories.pairing import history_of
 from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
 from hearsay.judging.messages import NO_MESSAGES, Messages
 from hearsay.loading import load
@@ -80,7 +82,7 @@ class Inspector:
         return ()
 
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
-        """Return the steps of each node of a Raft cluster, from which roles and logs are drawn."""
+        """Return what Raft nodes recorded in their ``trace.jsonl``; roles and logs are drawn."""
         return {}
 
     def messages(self, moments: Sequence[int]) -> Messages:
@@ -103,7 +105,12 @@ def inspect_run(
     return ask(inspector_class(record.options), run.path, record, events, history, kind=Inspector)
 
 
-def traces_of(inspector: Inspector) -> Mapping[str, Sequence[NodeEvent]]:
+def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
+    """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
+    record = run.read_record()
+    if not run.traces():
+        return {}
+    inspector = inspect_run(run, record, journal.events, history_of(journal))
     return ask(inspector.traces, kind=Mapping, each=Sequence)
 
 

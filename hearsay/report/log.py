@@ -27,8 +27,7 @@ from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
-from hearsay.histories.pairing import history_of
-from hearsay.judging.inspector import inspect_run, traces_of
+from hearsay.judging.inspector import read_traces
 from hearsay.runs.store import RunDirectory
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log")
@@ -73,7 +72,7 @@ def read_run_log(run: RunDirectory) -> RunLog:
     """
     record = run.read_record()
     journal = read_journal(run.journal)
-    traces = traces_of(inspect_run(run, record, journal.events, history_of(journal)))
+    traces = read_traces(run, journal)
     logs: list[list[LogLine]] = []
     untimed: dict[Path, int] = {}
     for path in sorted(run.nodes.glob("*/server.log")):

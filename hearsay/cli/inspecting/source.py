@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
-from hearsay.judging.inspector import inspect_run, traces_of
+from hearsay.judging.inspector import read_traces
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 
@@ -57,14 +57,10 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)
     run = RunStore(store).find(target)
     journal = read_journal(run.journal)
-    history, traces = history_of(journal), None
-    if with_traces:
-        inspector = inspect_run(run, run.read_record(), journal.events, history)
-        traces = traces_of(inspector)
     return LoadedHistory(
         name=run.path.name,
-        history=history,
+        history=history_of(journal),
         events=journal.events,
         run=run,
-        traces=traces or {},
+        traces=read_traces(run, journal) if with_traces else {},
     )

@@ -108,3 +108,11 @@ def test_mistake_is_bad_input_with_its_line(tmp_path: Path, method: str) -> None
 def test_wrong_name_is_refused_before_the_run(tmp_path: Path, inspector: str, said: str) -> None:
     with pytest.raises(BadInput, match=said):
         stored(tmp_path, "pass", inspector)
+
+
+def test_showing_a_run_needs_no_inspector(tmp_path: Path) -> None:
+    run = stored(tmp_path, "pass")
+    run.record.write_text(run.record.read_text().replace("logs.py", "moved.py"))
+    assert hearsay_here("log", run.path).returncode == 0
+    assert hearsay_here("export", run.path, "--to", "csv", cwd=tmp_path).returncode == 0
+    assert hearsay_here("check", run.path).returncode == 2
