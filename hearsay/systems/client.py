@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Set
 from inspect import getattr_static
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from hearsay.histories.call import (
     Call,
@@ -238,11 +238,11 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
             f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
             " there, or Failed(...) if nothing was replaced and the old value is unknown"
         )
+    answers: tuple[Any, ...] = outcome.values
+    # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
     values = tuple(
-        tuple(sorted(value, key=repr))
-        if isinstance(value, frozenset) and _SET not in sent
-        else value
-        for value in outcome.values
+        tuple(sorted(value, key=repr)) if type(value) is frozenset and _SET not in sent else value
+        for value in answers
     )
     for oddity, part in _oddities(values):
         # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.

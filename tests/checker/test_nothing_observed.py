@@ -28,6 +28,7 @@ from hearsay.histories.call import (
     Value,
     Write,
     answers_with,
+    function_of,
     functions_of,
     observes,
 )
@@ -136,9 +137,9 @@ OBSERVING = {
 """The names of the calls whose answers may reveal the state; transactions are not listed."""
 
 
-@pytest.mark.parametrize("call", SAMPLES, ids=lambda call: call.__struct_config__.tag)
+@pytest.mark.parametrize("call", SAMPLES, ids=function_of)
 def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Call) -> None:
-    f = call.__struct_config__.tag
+    f = function_of(call)
     ops = [
         op_of(number, 0, call, outcome, (number, number))
         for number, outcome in enumerate(

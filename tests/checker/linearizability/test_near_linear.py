@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, Final, assert_never
+from typing import Any, Final, assert_never, cast
 
 import pytest
 from msgspec.structs import replace
@@ -90,7 +90,7 @@ def _answers(batch: Sequence[History], name: str) -> list[Answer[PatternCountere
     Each answer refers to operations by their index in their own history.
     """
     ops = [
-        replace(op, call=replace(op.call, key=f"h{number}"))
+        replace(op, call=replace(cast("Any", op.call), key=f"h{number}"))
         for number, history in enumerate(batch)
         for op in history.ops
     ]
