@@ -76,7 +76,8 @@ SCRIPT = """
 from hearsay import System
 from hearsay.loading import name_of, naming
 
-class Mine(System): ...
+class Mine(System):
+    connect = None
 
 outside = Mine()
 if __name__ == "__main__":
