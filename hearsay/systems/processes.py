@@ -325,6 +325,8 @@ class SystemRunner(Proxied, Machines, Operator):
 
     async def _stop_starting(self, node: NodeId) -> None:
         """Cancel the start of ``node`` if it is still going on by itself."""
+        if self._starting.get(node) is asyncio.current_task():
+            return  # The start itself kills a node that refuses its damaged files.
         if (start := self._starting.pop(node, None)) is not None:
             start.cancel()
             await asyncio.wait([start])

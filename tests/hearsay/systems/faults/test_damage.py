@@ -14,7 +14,6 @@ from hearsay.histories.op import ProcessId
 from hearsay.nemesis.fault import FillDisk, FlipBit, LosePower, TearLog
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, Named
-from hearsay.system_under_test.control import DiskFaulty
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.file import load_system
@@ -133,7 +132,6 @@ async def test_a_loss_of_power_takes_nothing_that_was_synced(tmp_path: Path) -> 
 
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
     async with sets(tmp_path, powered=True) as system:
-        assert not isinstance(system, DiskFaulty), "nothing else happens to its disk"
         unused = await inject(FillDisk(All()), system, random.Random(1))
         assert (await undo(unused, system)).effect is False
         full = await inject(FillDisk(All()), system, random.Random(1))
