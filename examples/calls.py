@@ -40,4 +40,5 @@ OPERATIONS = [
 if __name__ == "__main__":
     verdict = check(OPERATIONS, model=Labels())
     print(verdict.history.to_frame()[["f", "key", "labels", "outcome", "result"]])
+    print(verdict)
     assert verdict
