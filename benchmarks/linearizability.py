@@ -11,7 +11,7 @@ history a tenth as long.
 
 The second table has registers with repeated values, crashed clients or wrong answers, and the third
 one (``--objects``) every kind of object for which Porcupine also has a model. The public function
-``check`` judges them from columns in memory, as it would after loading a large file. Two times are
+``check`` judges them in memory, as it would after loading a file. Two times are
 shown: one until the verdict, and one that includes the explanation of a violation, because
 Porcupine explains nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
 
@@ -56,7 +56,6 @@ from benchmarks.linearizability_histories import (
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.objects import OBJECTS
 from benchmarks.porcupine.rival import Timed, build, porcupine
-from benchmarks.transactions import write_journal
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability import check as checking
 from hearsay.checker.linearizability.answer import Answer, Linearizable
@@ -67,7 +66,6 @@ from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.compile_kernels import compile_kernels
 from hearsay.histories.formats.read import read_history
-from hearsay.histories.formats.syntax.journal_columns import scan_journal
 from hearsay.histories.history import History
 
 CHECKED: Final = (
@@ -144,16 +142,6 @@ class Cost(Struct, frozen=True):
     porcupine: Timed | str | None
 
 
-def in_columns(history: History) -> History:
-    """Convert ``history`` to columns: write it as a journal, and load that with the fast reader."""
-    with TemporaryDirectory() as directory:
-        path = Path(directory) / "journal.jsonl"
-        write_journal(path, history.ops)
-        scanned = scan_journal(path, lambda _: None)
-    assert scanned is not None, "the fast reader rejected a journal that we wrote"
-    return scanned.history
-
-
 def _checked(case: Case, limit: float) -> Prepare:
     """Return a function that makes a history as ``case`` describes it, ready to be judged."""
 
@@ -176,7 +164,6 @@ def _prepared(history: History, model: str, limit: float, wrong: type | None) ->
     If the check's verdict is of the class ``wrong``, the benchmark fails. Pass ``None`` to accept
     any verdict.
     """
-    history = in_columns(history)
 
     def judge() -> Verdict | None:
         end = time.process_time() + limit

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Final
 
 from hearsay.checker.base import Budget
@@ -19,10 +18,8 @@ from hearsay.checker.transactions.options import WORKLOADS
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
-from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, Op, ProcessId
 from hearsay.kernel_cache import use_kernel_cache
 
@@ -52,7 +49,6 @@ def compile_kernels() -> int:
     use_kernel_cache()
     from hearsay.checker.linearizability.search.compiled.search import Refuter, search_window  # noqa: PLC0415
     from hearsay.histories.formats.syntax.edn_kernel import in_json  # noqa: PLC0415
-    from hearsay.histories.formats.syntax.journal_columns import scan_journal  # noqa: PLC0415
 
     files = sorted(CORPUS.glob("*linearizable/*/*.*"))
     for path in files:
@@ -68,8 +64,6 @@ def compile_kernels() -> int:
                 search_window(part.ops, model, Budget(), traced=traced)
             Refuter(part.ops, model).refutes(range(len(part.ops)), Budget())
     search_window(_hard_violation(), MODELS["register"](None), Budget())
-    with TemporaryDirectory() as directory:
-        scan_journal(_journal(Path(directory) / "journal.jsonl"), lambda _: None)
     in_json("{:type :ok}")
     for workload in WORKLOADS:
         checker = TransactionChecker(workload)
@@ -105,17 +99,6 @@ def _hard_violation() -> list[Op]:
         )
         for index, (call, outcome) in enumerate([*writes, *reads, *reads[:2]])
     ]
-
-
-def _journal(path: Path) -> Path:
-    calls: tuple[Call, ...] = (Write("x", 1), Read("x"))
-    with JournalWriter(path) as writer:
-        for op, call in enumerate(calls):
-            at, process = 2 * op, ProcessId(0)
-            writer.write(Invoked(time=Nanos(at), op=op, process=process, call=call))
-            outcome = Ok() if isinstance(call, Write) else Ok((1,))
-            writer.write(Completed(time=Nanos(at + 1), op=op, process=process, outcome=outcome))
-    return path
 
 
 def _write_skews(*, lists: bool) -> History:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from array import array
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from functools import cache
 from typing import Final, TypeAlias, assert_never
 
 import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.histories.call import (
-    NOTHING,
     Acquire,
     Add,
     Append,
@@ -37,7 +35,6 @@ from hearsay.histories.call import (
     Write,
     function_of,
     key_of,
-    observes,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.op import Op
@@ -215,55 +212,6 @@ def to_columns(ops: Sequence[Op]) -> Columns:
         values=tuple(values.values),
         functions=(*FUNCTIONS, *users),
     )
-
-
-def observing(columns: Columns) -> Bools:
-    """Return a mask of the rows that are observations (see ``call.observes``), shape (n,).
-
-    Transactions are left out, because the columns do not hold their answers.  Cost: O(n), without a
-    loop in Python.
-    """
-    kind_of_value = np.full(len(columns.values) + 1, len(_ANSWERS) - 1)
-    kind_of_value[NO_VALUE] = 0
-    for kind, (value,) in enumerate(_ANSWERS[1:-1], start=1):
-        kind_of_value[_numbers_of(value, columns.values)] = kind
-    seen: Bools = _observes_by()[columns.f, kind_of_value[columns.result]]
-    seen &= columns.outcome == OUTCOMES.index("ok")
-    return seen
-
-
-_ANSWERS: Final[tuple[tuple[Value, ...], ...]] = ((), *((v,) for v in NOTHING), (False,), (True,))
-"""One sample of each kind of answer that matters to the function ``observes``.
-
-The kinds are: no value, each empty value (None, (), ""), False, and anything else (here True).
-"""
-
-
-@cache
-def _observes_by() -> Bools:
-    """Return a table of whether an answer is an observation, by kind of call and of answer.
-
-    It has a row for each call in ``SAMPLES``, and a column for each answer in ``_ANSWERS``.
-    """
-    return np.array([[observes(call, Ok(a)) for a in _ANSWERS] for call in SAMPLES])
-
-
-def _numbers_of(value: Value, values: tuple[Value, ...]) -> list[int]:
-    """Return ``[index]`` if ``value`` is in ``values``, else ``[]``.
-
-    The type must be the same: 0 is not False.
-    """
-    at = -1
-    for _ in range(values.count(value)):
-        at = values.index(value, at + 1)
-        if type(values[at]) is type(value):
-            return [at]
-    return []
-
-
-def number_of_call(call: Call) -> int:
-    """Return the index of the call's function in ``FUNCTIONS``."""
-    return _NUMBER_OF_TYPE[type(call)]
 
 
 def arguments(call: Call) -> tuple[Value, ...]:

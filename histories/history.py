@@ -39,7 +39,6 @@ from hearsay.histories.values import freeze_call, freeze_outcome, identity
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns, Int64s
-    from hearsay.histories.lazy_ops import LazyOps
 
 _PROCESS_MAX: Final = 2**63 - 1
 
@@ -100,9 +99,6 @@ class History:
 
     Build a whole run with ``of``, which checks these invariants; the constructor does not.
 
-    ``ops`` is a tuple, except for a large journal: that is read into a ``LazyOps``, which stores
-    arrays and builds an ``Op`` on each access.
-
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
     one of our runs; see ``hearsay.histories.ending``.
@@ -110,7 +106,7 @@ class History:
     ``initial`` is what the objects held before the first operation; see ``with_beginning``.
     """
 
-    ops: tuple[Op, ...] | LazyOps
+    ops: tuple[Op, ...]
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
@@ -120,8 +116,7 @@ class History:
         return iter(self.ops)
 
     def __post_init__(self) -> None:
-        if isinstance(self.ops, tuple):
-            object.__setattr__(self, "ops", _with_whole_times(self.ops))
+        object.__setattr__(self, "ops", _with_whole_times(self.ops))
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:
@@ -160,8 +155,6 @@ class History:
 
     def by_key(self) -> Mapping[str, History]:
         """Split the history by key, with keys in order of first use.  Each part has all faults."""
-        if not isinstance(self.ops, tuple):
-            return {key: replace(self, ops=ops) for key, ops in self.ops.by_key().items()}
         parts: dict[Hashable, list[Op]] = {}
         for op in self.ops:
             key = op.call.key
@@ -179,21 +172,15 @@ class History:
 
         Transactions are of the same kind if they have the same kinds of steps.  Cost: O(n).
         """
-        if not isinstance(self.ops, tuple):
-            return self.ops.first_of_each_function()
         return first_of_each_function(self.ops)
 
     def counts(self) -> tuple[int, int, int]:
         """Return how many operations are answered, failed and indeterminate.  Cost: O(n)."""
-        if not isinstance(self.ops, tuple):
-            return self.ops.counts()
         outcomes = Counter[type[Outcome]](type(op.outcome) for op in self.ops)
         return outcomes[Ok], outcomes[Failed], outcomes[Indeterminate]
 
     def answered(self) -> Intervals:
         """Return when the answered operations began and ended.  Cost: O(n)."""
-        if not isinstance(self.ops, tuple):
-            return Intervals(*self.ops.answered())
         import numpy as np  # noqa: PLC0415  Slow to import.
 
         answered = [op for op in self.ops if isinstance(op.outcome, Ok)]
@@ -204,8 +191,6 @@ class History:
 
     def observations(self) -> int:
         """Return how many operations are observations (see ``call.observes``).  Cost: O(n)."""
-        if not isinstance(self.ops, tuple):
-            return self.ops.observations()
         return sum(observes(op.call, op.outcome) for op in self.ops)
 
     def to_frame(self) -> Any:
@@ -230,8 +215,6 @@ class History:
 
     def columns(self) -> Columns:
         """Return the history as arrays, for kernels and statistics.  Cost: O(n) at each call."""
-        if not isinstance(self.ops, tuple):
-            return self.ops.own_columns()
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         return to_columns(self.ops)

@@ -120,8 +120,8 @@ class Trace:
     file: str
 
 
-def read_journal(path: Path) -> Journal:
-    """Read a journal, complete or cut short by a crash.
+def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -> Journal:
+    """Read a journal, complete or cut short by a crash; tell ``progress`` of each block's size.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
@@ -133,6 +133,7 @@ def read_journal(path: Path) -> Journal:
     unused: list[str] = []
     torn: str | None = None
     for block in _blocks(path):
+        progress(len(block))
         if events and (plain := _plain_events(block)):
             events += plain
             continue
@@ -153,11 +154,6 @@ def read_journal(path: Path) -> Journal:
                     field="event",
                 )
     return Journal(tuple(events), torn, file, tuple(unused))
-
-
-def unused_fields(line: bytes, event: Event) -> Iterable[str]:
-    """Return the names of the fields in ``line`` that were lost when it became ``event``."""
-    return _unused(line, encode_event(event))
 
 
 def _unused(line: bytes, kept: bytes) -> Iterable[str]:

@@ -41,12 +41,9 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.polygraph.visibility.CHAINED_FROM": (0, _NEVER),
     "histories.formats.documents.LONG": (0, _NEVER),
     "histories.formats.logs._BATCH": (1, _NEVER),
-    "histories.formats.read._SCANNED_FROM": (0, _NEVER),
     "histories.formats.source.PIECE": (64, 2**24),
     "histories.formats.syntax.edn._REMEMBERED_MAX": (0, _NEVER),
-    "histories.formats.syntax.journal_columns._BLOCK": (2**10, 2**24),
     "histories.journal._BLOCK_BYTES": (1, 2**24),
-    "histories.lazy_ops._AT_ONCE": (1, 2**16),
 }
 """The low and the high value of each threshold."""
 

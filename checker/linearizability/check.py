@@ -255,8 +255,6 @@ def _judge(
     key: str, part: _Part, model: Model[State], budget: Budget, small_ops_max: int
 ) -> KeyVerdict:
     ops = part.history.ops
-    if len(ops) <= small_ops_max:
-        ops = tuple(ops)  # Build the ops once: the search reads them many times.
     found, engine = find(ops, model, budget, columns=part.columns, small_ops_max=small_ops_max)
     match found:
         case Linearizable():

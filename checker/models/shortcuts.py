@@ -76,8 +76,6 @@ def model_for(history: History, model: Model[Any]) -> Model[Any]:
     The algorithms for registers assume that each answer names the value held, which an ``UNTOLD``
     compare-and-set does not. Those for texts know no compare-and-set at all.  Cost: O(n).
     """
-    if not isinstance(history.ops, tuple):
-        return model  # Only the files of other tools have such operations.
     swaps = [op.outcome for op in history.ops if isinstance(op.call, CompareAndSet)]
     is_unusual = bool(swaps) if type(model) is Text else Ok((UNTOLD,)) in swaps
     return StandIn(model, frozenset({"observes_only"})) if is_unusual else model

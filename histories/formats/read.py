@@ -39,8 +39,6 @@ _WITH_ANY_UNIT: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupi
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
 """An error in a longer line than this reports no column number, because finding it is slow."""
-_SCANNED_FROM: Final = 2**24
-"""The journal size, in bytes, from which it pays to load the compiled ``journal_scanner``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +53,7 @@ class Reading:
         notes: Sentences about how the file was read, such as how its times were changed.
         timed: True if the times are those of the file. Otherwise they only give an order.
         time_unit: The unit of the file's times; ``None`` if nothing shows it.
-        events: A journal's events, such as faults.  Invocations and completions may be omitted.
+        events: A journal's events, such as faults.
     """
 
     history: History
@@ -178,18 +176,11 @@ _BEGINNINGS: Final = tuple(
 
 
 def _journal(source: TextFile, progress: Progress) -> Reading:
-    """Read one of Hearsay's journals; a large one is parsed straight into arrays if possible."""
+    """Read one of Hearsay's journals."""
     if source.is_packed():
         return _packed_journal(source, progress)
-    path = source.path
-    if source.size() >= _SCANNED_FROM and '"f":"txn"' not in source.beginning(_LOOKED_AT):
-        from hearsay.histories.formats.syntax.journal_columns import scan_journal
-
-        scanned = scan_journal(path, progress)
-        if scanned is not None:
-            return Reading(scanned.history, "journal", torn=scanned.torn, events=scanned.events)
     try:
-        journal = read_journal(path)
+        journal = read_journal(source.path, progress)
         left_out = tuple(unknown_fields(journal.unused).items())
         history = history_of(journal)
         return Reading(history, "journal", left_out, torn=journal.torn, events=journal.events)

@@ -32,7 +32,7 @@ from hearsay.histories.call import (
     functions_of,
     observes,
 )
-from hearsay.histories.columns import SAMPLES, observing, to_columns
+from hearsay.histories.columns import SAMPLES
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
@@ -149,5 +149,3 @@ def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Cal
     ]
     is_observation = [observes(op.call, op.outcome) for op in ops]
     assert any(is_observation) == (f in OBSERVING)
-    if not isinstance(call, Txn):
-        assert observing(to_columns(ops)).tolist() == is_observation

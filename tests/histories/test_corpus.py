@@ -21,7 +21,6 @@ from hearsay.histories.journal import JournalWriter
 from hearsay.histories.notation import print_history
 from hearsay.histories.op import FOREVER
 from hearsay.histories.values import freeze
-from tests.histories.test_journal_columns import same_columns, scanned
 
 CORPUS: Final = Path(__file__).parents[2] / "histories" / "corpus"
 FILES: Final = sorted(CORPUS.glob("*linearizable/*/*.*"))
@@ -85,10 +84,6 @@ def test_our_own_formats_tell_the_same_history(path: Path, tmp_path: Path) -> No
         for event in events_of(history):
             writer.write(event)
     assert read_history(journal, codec).history.ops == history.ops
-    fast = scanned(journal)
-    assert fast is not None
-    assert fast.history.ops == history.ops
-    same_columns(fast.history, history)
 
 
 def test_there_is_a_good_and_a_bad_history_for_every_model() -> None:

@@ -98,7 +98,6 @@ def explain(
     """
     if explanation := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, explanation, core, core[0])
-    part = replace(part, ops=tuple(part.ops))  # Build the ops once: they are read often.
     if isinstance(model, AppendList | SetModel) and (lost := tell_of_lost(part.ops)):
         explanation, few = lost
         return _anomaly(key, explanation, few, few[-1])

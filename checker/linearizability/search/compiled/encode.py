@@ -31,7 +31,6 @@ from hearsay.histories.columns import (
     Int64s,
 )
 from hearsay.histories.history import History
-from hearsay.histories.lazy_ops import LazyOps
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 
@@ -124,7 +123,7 @@ def encode(
     apart = apart and exact is SetModel and not (columns.f[rows] == _READ).any()
     # Ignore the argument if it only names a mutex's owner, or an element that is judged by itself.
     kind, first = _kinds(columns, rows, ops, by_argument=not apart and exact is not Mutex)
-    examples = _taken(ops, rows[first])
+    examples = [ops[row] for row in rows[first].tolist()]
     answered = [(op.call, answer_of(op)) for op in examples]
     observes = [model.observes_only(*each) for each in answered]
     states: Sequence[Any] | None = None
@@ -174,11 +173,6 @@ def encode(
         states,
         steps,
     )
-
-
-def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
-    """Return the ops at these indices; ``LazyOps`` builds them faster in one batch."""
-    return ops.at(rows) if isinstance(ops, LazyOps) else [ops[row] for row in rows.tolist()]
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
