@@ -151,7 +151,7 @@ def test_a_frozen_dict_serves_as_a_dict_but_cannot_change() -> None:
     call: Any = freeze_call(Tag("k", plain))
     assert call.tags == plain == call.tags == copy.deepcopy(call.tags)
     assert call.tags != {"a": [2], "b": {"c": None}}
-    assert hash(call) == hash(freeze_call(Tag("k", dict(reversed(plain.items())))))
+    assert len({call, freeze_call(Tag("k", dict(reversed(plain.items()))))}) == 1
     assert json.loads(json.dumps(asdict(call)))["tags"] == plain
     with pytest.raises(TypeError, match="cannot change"):
         call.tags["b"]["c"] = 1
