@@ -93,11 +93,11 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _workload_for(system: System, wanted: object) -> object:
-    """Return the entry of ``system.workloads`` that is ``wanted``, or the first if nothing is.
+    """Return the entry of ``system.workloads`` that is ``wanted``, or else its default.
 
     The list does not restrict workloads that the user brings along: the system cannot know them.
     """
-    listed = workloads_of(system)
+    listed, wanted = workloads_of(system), wanted or system.default_workload
     if wanted is None:
         return next(iter(listed.values()), OPTIONS["workload"].default)
     if not listed or not isinstance(wanted, str) or names_code(wanted):

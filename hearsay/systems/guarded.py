@@ -59,6 +59,7 @@ class GuardedSystem:
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
+        self._is_fault_wrong = False
         self.shapes: Answers = {}
         self.oddities_sent: Final[set[str]] = set()
         self._first = FirstCalls()
@@ -83,9 +84,10 @@ class GuardedSystem:
         """Raise ``UserCodeFailed`` if a bug was found in the user's Python code.
 
         Do not raise once a client call has succeeded. There is then a history worth checking, and
-        the bug is reported later.
+        the bug is reported later.  But a bug in a fault leaves the system in a state for which
+        nobody can blame it.
         """
-        if self.wrong is not None and not self.has_answered:
+        if self.wrong is not None and (self._is_fault_wrong or not self.has_answered):
             raise UserCodeFailed(self.wrong)
 
     # --- methods of the system -------------------------------------------------
@@ -274,6 +276,11 @@ class GuardedSystem:
             self.wrong = f"--system: {problem}"
             if self.on_wrong is not None:
                 self.on_wrong(self.wrong)
+
+    def blame_fault(self, problem: str) -> None:
+        """Do as ``blame`` for a method that injects or undoes a fault; the run gets no verdict."""
+        self._is_fault_wrong = True
+        self.blame(problem)
 
     async def _within(
         self, seconds: float | None, function: Callable[..., Any], *given: object

@@ -39,7 +39,7 @@ class Client(etcd.Client):
 
 
 class EtcdLock(etcd.Etcd):
-    workloads = ("set-full", *STEP_WORKLOADS)
+    workloads, default_workload = STEP_WORKLOADS, "set-full"
     lease: int = 2
     fenced: bool = False
 

@@ -91,7 +91,7 @@ class Postgres(System):
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
-    workloads, default_nodes = ("append", *STEP_WORKLOADS), 1
+    workloads, default_workload, default_nodes = STEP_WORKLOADS, "append", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
 

@@ -86,4 +86,4 @@ class Firewall:
                     self._severed.add(link)  # Beforehand: a cut that fails may be half done.
                     await self._guarded.order(system.cut, nodes[link.source], nodes[link.target])
             except UserCodeFailed as error:
-                self._guarded.blame(str(error).removeprefix("--system: "))
+                self._guarded.blame_fault(str(error).removeprefix("--system: "))

@@ -198,7 +198,7 @@ class Operator:
             raise self._mistake(method, late) from error
         except Raised as error:
             if error.is_mistake:
-                self.guarded.blame(f"{method.__name__}(): {error}")
+                self.guarded.blame_fault(f"{method.__name__}(): {error}")
             raise Missed(f"{method.__name__}(): {error}") from error
 
     def _text(self, method: Callable[..., Any], answer: object) -> str:
@@ -208,7 +208,7 @@ class Operator:
 
     def _mistake(self, method: Callable[..., Any], problem: str) -> Missed:
         said = f"{method.__name__}(): {problem} ({defined_at(method)})"
-        self.guarded.blame(said)
+        self.guarded.blame_fault(said)
         return Missed(said)
 
 

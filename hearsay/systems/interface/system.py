@@ -135,14 +135,16 @@ class System(abc.ABC):
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
             With one, the nodes' files are kept even if a run is valid.
         workloads: The workloads that your client understands: names of stock ones, and your own
-            ``Workload`` values, as in ``("register", Names())``.  The first is the default, and
-            ``--workload`` refuses other names.  If it is empty, every stock workload is allowed.
+            ``Workload`` values, as in ``("register", Names())``.  ``--workload`` refuses other
+            names.  If it is empty, every stock workload is allowed.
         roles: The number of nodes of each role: ``{"router": 1, "shard": 3}`` makes n0 a router and
             n1 to n3 shards, and fixes ``--nodes``.  Your methods find it in ``node.role`` and
             ``node.roles``, and faults can target a role.  To let ``--set`` change a number, make
             ``roles`` a property that reads an option.
         client_roles: The roles of the nodes to which clients connect; by default all.
         connect_timeout_s: The seconds after which ``connect`` is given up.
+        default_workload: The name of the workload unless a run names ``--workload``; by default
+            the first of ``workloads``.
         default_nodes: The number of nodes unless a run names ``--nodes``.
     """
 
@@ -164,6 +166,7 @@ class System(abc.ABC):
     roles: Mapping[str, int] = MappingProxyType({})
     client_roles: Sequence[str] = ()
     connect_timeout_s: float = 15.0
+    default_workload: str | None = None
     default_nodes: int | None = None
 
     @property

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from hearsay import Client, Node, System, fault
+from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.fault import Custom, Fault, FlappingPrimary, Isolate, Pause, RemoveNode
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
@@ -189,7 +190,9 @@ async def test_a_mistake_is_blamed_with_its_line(
         with pytest.raises(Missed):
             await undo(await hit(system, Custom(N0, "wrong")), system)
     assert said in str(system.guarded.wrong)
-    assert "test_operator.py:" in str(system.guarded.wrong)
+    system.guarded.has_answered = True  # Even a history with answers gets no verdict.
+    with pytest.raises(UserCodeFailed, match=r"test_operator\.py:"):
+        system.guarded.check()
 
 
 async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> None:
