@@ -173,7 +173,7 @@ _MODULES: Final = {
 
 
 def __getattr__(name: str) -> Any:
-    if name == "generators":
+    if name in {"failpoints", "generators"}:
         return import_module(f"{__name__}.{name}")
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
