@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 import server
-from faults import Client
+from client import Client
 
 from hearsay import System, run
 

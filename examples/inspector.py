@@ -3,36 +3,14 @@
 python examples/inspector.py
 """
 
-import asyncio
 import json
 import sys
 import tempfile
 from pathlib import Path
 
-from hearsay import Anomaly, CompareAndSet, Inspector, Invalid, Ok, Read, System, Write, run
+from client import Client
 
-
-class Client:
-    def __init__(self, reader, writer):
-        self.reader, self.writer = reader, writer
-
-    async def call(self, call):
-        match call:
-            case Read(key=key):
-                return Ok((await self.ask("get", key),))
-            case Write(key=key, value=value):
-                await self.ask("put", key, value)
-                return Ok()
-            case CompareAndSet(key=key, expected=expected, replacement=replacement):
-                return Ok((await self.ask("cas", key, expected, replacement),))
-        raise NotImplementedError(call)
-
-    async def ask(self, *request):
-        self.writer.write(json.dumps(request).encode() + b"\n")
-        return json.loads(await self.reader.readline())
-
-    async def close(self):
-        self.writer.close()
+from hearsay import Anomaly, Inspector, Invalid, Ok, System, Write, run
 
 
 class Logs(Inspector):
@@ -58,8 +36,8 @@ class Store(System):
         server = Path(__file__).with_name("server.py")
         return [sys.executable, str(server), str(node.port()), str(node.directory)]
 
-    async def connect(self, node):
-        return Client(*await asyncio.open_connection(node.host, node.port()))
+    def connect(self, node):
+        return Client(node)
 
 
 system = Store()

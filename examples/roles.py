@@ -5,12 +5,12 @@
 A router passes every request on to one shard.  Clients connect only to the router.
 """
 
-import json
-import socket
 import sys
 from pathlib import Path
 
-from hearsay import Call, CompareAndSet, Node, Ok, Outcome, Read, System, Write, run
+from client import Client
+
+from hearsay import Node, System, run
 
 SERVER = Path(__file__).with_name("server.py")
 ROUTER = """
@@ -26,34 +26,6 @@ socketserver.ThreadingTCPServer(("127.0.0.1", int(sys.argv[1])), Relay).serve_fo
 """
 
 
-class RouterClient:
-    def __init__(self, node: Node) -> None:
-        with socket.create_connection((node.host, node.port())) as connection:
-            self.lines = connection.makefile("rwb", 0)
-
-    def ask(self, *request: object) -> int | None:
-        self.lines.write(json.dumps(request).encode() + b"\n")
-        if not (answer := self.lines.readline()):
-            raise ConnectionError("the router hung up")
-        value: int | None = json.loads(answer)
-        return value
-
-    def call(self, call: Call) -> Outcome:
-        match call:
-            case Read(key=key):
-                return Ok((self.ask("get", key),))
-            case Write(key=key, value=value):
-                self.ask("put", key, value)
-                return Ok()
-            case CompareAndSet(key=key, expected=expected, replacement=replacement):
-                return Ok((self.ask("cas", key, expected, replacement),))
-            case _:
-                raise NotImplementedError(call)
-
-    def close(self) -> None:
-        self.lines.close()
-
-
 class Sharded(System):
     roles = {"router": 1, "shard": 1}
     client_roles = ("router",)
@@ -67,8 +39,8 @@ class Sharded(System):
             data.mkdir()
         return [sys.executable, str(SERVER), str(node.port()), str(data)]
 
-    def connect(self, node: Node) -> RouterClient:
-        return RouterClient(node)
+    def connect(self, node: Node) -> Client:
+        return Client(node)
 
 
 system = Sharded()

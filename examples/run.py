@@ -4,36 +4,13 @@ python examples/run.py
 hearsay run --system examples/run.py:Store --faults kill --time 10
 """
 
-import json
-import socket
 import sys
 from pathlib import Path
 
+from client import Client
+
 import hearsay
-from hearsay import CompareAndSet, Ok, Read, System, Write
-
-
-class Client:
-    def __init__(self, node):
-        self.stream = socket.create_connection((node.host, node.port())).makefile("rw")
-
-    def ask(self, *words):
-        print(json.dumps(words), file=self.stream, flush=True)
-        return json.loads(self.stream.readline())
-
-    def call(self, call):
-        match call:
-            case Read(key):
-                return Ok((self.ask("get", key),))
-            case Write(key, value):
-                self.ask("put", key, value)
-                return Ok()
-            case CompareAndSet(key, expected, value):
-                return Ok((self.ask("cas", key, expected, value),))
-        raise NotImplementedError(call)
-
-    def close(self):
-        self.stream.close()
+from hearsay import System
 
 
 class Store(System):

@@ -3,11 +3,11 @@
 hearsay run --system examples/workload.py --time 5 --option shelves=2
 """
 
-import json
-import socket
 import sys
 from dataclasses import astuple, dataclass
 from pathlib import Path
+
+from client import Client
 
 import hearsay
 from hearsay import Call, Model, Ok, System, Workload, option
@@ -51,17 +51,9 @@ class Shelves(Workload):
         return [Delete(f"shelf{number}") for number in range(self.shelves)]
 
 
-class Client:
-    def __init__(self, node):
-        self.stream = socket.create_connection((node.host, node.port())).makefile("rw")
-
+class ShelfClient(Client):
     def call(self, call):
-        request = [type(call).__name__.lower(), *astuple(call)]
-        print(json.dumps(request), file=self.stream, flush=True)
-        return Ok((json.loads(self.stream.readline()),))
-
-    def close(self):
-        self.stream.close()
+        return Ok((self.ask(type(call).__name__.lower(), *astuple(call)),))
 
 
 class Store(System):
@@ -72,7 +64,7 @@ class Store(System):
         return [sys.executable, Path(__file__).with_name("server.py"), node.port(), node.directory]
 
     def connect(self, node):
-        return Client(node)
+        return ShelfClient(node)
 
 
 system = Store()

@@ -11,11 +11,12 @@ import hearsay
 from tests.processes import ROOT, python
 from tests.tidy.source_tree import imports, nodes, parsed
 
-EXAMPLES = sorted(path for path in (ROOT / "examples").glob("*.py") if path.stem != "server")
+SHARED = {"server", "client"}
+EXAMPLES = sorted(path for path in (ROOT / "examples").glob("*.py") if path.stem not in SHARED)
 
 
 def marks(path: Path) -> list[pytest.MarkDecorator]:
-    if "hearsay.run(" not in path.read_text(encoding="utf-8"):
+    if "run(" not in path.read_text(encoding="utf-8"):
         return []
     return [pytest.mark.live] if path.stem == "run" else [pytest.mark.live, pytest.mark.deep]
 
