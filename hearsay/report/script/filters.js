@@ -69,7 +69,7 @@ export function clear() {
 export function start() {
   const processes = [...new Set(ops.process)].sort((a, b) => a - b);
   const natural = new Intl.Collator("en", { numeric: true });
-  const keys = ops.keys.map((key, place) => /** @type {[string, string]} */ ([`${place}`, key]));
+  const keys = ops.keys.map((key, place) => /** @type {[string, string]} */ ([`${place}`, key || "(none)"]));
   selects = {
     process: fillSelect("by-process", processes.map((process) => [`${process}`, `${process}`])),
     key: fillSelect("by-key", keys.sort((one, other) => natural.compare(one[1], other[1]))),
