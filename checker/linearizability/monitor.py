@@ -45,7 +45,7 @@ class LinearizabilityMonitor(Generic[State]):
         If judging a single answer takes more than ``budget.states_max`` configurations, the monitor
         stops checking that key.
         """
-        self._model: Model[State] = as_model(model)
+        self.model: Model[State] = as_model(model)
         self._budget = budget
         self._keys: dict[str, _Key[State]] = {}
         self._in_flight: dict[ProcessId, tuple[int, Call, Nanos]] = {}
@@ -61,7 +61,7 @@ class LinearizabilityMonitor(Generic[State]):
         Raises:
             ForeignCall: The model does not know the call.
         """
-        self._model.observes_only(call, None)
+        self.model.observes_only(call, None)
         self._in_flight[process] = self._count, call, at
         self._count += 1
         return self._judge(self._horizon(at))
@@ -88,10 +88,10 @@ class LinearizabilityMonitor(Generic[State]):
     def _keep(self, op: Op) -> None:
         if isinstance(op.outcome, Failed):
             return
-        name = object_of(op.call, self._model)
+        name = object_of(op.call, self.model)
         key = self._keys.get(name)
         if key is None:
-            key = self._keys[name] = _Key(OpenSearch(self._model, self._budget))
+            key = self._keys[name] = _Key(OpenSearch(self.model, self._budget))
         key.ops[op.index] = op
         heapq.heappush(key.events, (op.invoked, False, op.index))
         if op.completed != FOREVER:

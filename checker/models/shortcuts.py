@@ -19,7 +19,7 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import UNTOLD, CompareAndSet, Ok, fields_of, function_of
 from hearsay.histories.history import History
 from hearsay.histories.user_calls import restore_calls
-from hearsay.mistakes import UserCodeFailed, watched
+from hearsay.mistakes import Answer, UserCodeFailed, watched
 
 STEP_MAX_S: Final = 10.0
 """A user's model hangs if one call of it takes this many seconds."""
@@ -58,6 +58,13 @@ def judge_by(
         except OrderMatters:
             return attempt(ordered=True)
 
+    return watching(model, work)
+
+
+def watching(model: Model[Any], work: Callable[[], Answer]) -> Answer:
+    """Do ``work``, which calls ``model``; raise ``UserCodeFailed`` if a user's model hangs."""
+    if is_stock(model) and not isinstance(model, Guarded):
+        return work()
     return watched(work, f"the model {model.name}", STEP_MAX_S)
 
 

@@ -95,6 +95,7 @@ async def run_live(
         grace_ms=system.grace_ms,
         interleaves_transactions=system.interleaves_transactions,
     )
+    stopper: StopOnViolation | None = None
     _allow_many_connections()
     try:
         running = _system(options, chosen, schedule, run, system)
@@ -114,7 +115,7 @@ async def run_live(
                     watcher=watcher,
                 )
                 if monitor is not None:
-                    live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
+                    live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
                 running.guarded.shapes = shapes_of(chosen.answers)
                 running.guarded.on_wrong = live.interrupt
                 running.on_alarm = live.log_alarmed
@@ -127,6 +128,8 @@ async def run_live(
     seal(run)
     if driver.mistake is not None:
         raise driver.mistake
+    if stopper is not None and stopper.mistake is not None:
+        raise stopper.mistake
     if running.guarded.wrong is not None:
         return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)

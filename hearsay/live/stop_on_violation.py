@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.models.shortcuts import watching
 from hearsay.checker.verdict import Anomaly
 from hearsay.driver.driver import Phase
 from hearsay.errors import BadInput
@@ -37,7 +39,11 @@ def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMo
 
 
 class StopOnViolation:
-    """A watcher that stops the run when a monitor finds a violation."""
+    """A watcher that stops the run when a monitor finds a violation.
+
+    Attributes:
+        mistake: The mistake in a user's model that stopped the run, if one did.
+    """
 
     def __init__(
         self,
@@ -49,6 +55,7 @@ class StopOnViolation:
         self._watcher = watcher
         self._monitor: LinearizabilityMonitor[Any] | None = monitor
         self._stop = stop
+        self.mistake: UserCodeFailed | None = None
 
     def enter_phase(self, phase: Phase, over: Nanos) -> None:
         self._watcher.enter_phase(phase, over)
@@ -58,11 +65,15 @@ class StopOnViolation:
         if self._monitor is None:
             return
         try:
-            anomaly = self._judge(self._monitor, event)
-        except (ForeignCall, UserCodeFailed):
-            # The model does not know this call, or has a mistake.  The final check will say so;
-            # until then the run goes on without a monitor.
+            anomaly = watching(self._monitor.model, partial(self._judge, self._monitor, event))
+        except ForeignCall:
+            # The model does not know this call.  The final check will say so; until then the run
+            # goes on without a monitor.
             self._monitor = None
+            return
+        except UserCodeFailed as mistake:
+            self._monitor, self.mistake = None, mistake
+            self._stop(str(mistake))
             return
         if anomaly is not None:
             self._monitor = None

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Model
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.models import shortcuts
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.driver import Phase
@@ -72,3 +75,27 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     if stopped:
         assert "is impossible: after the" in reasons[0]
         assert seen < len(run.events) - 100, "long before the end"
+
+
+class Spinning(Model[int]):
+    initial = 0
+
+    def apply(self, state: int, call: Any) -> tuple[int, object]:
+        while isinstance(call, Read):
+            pass
+        return state, None
+
+
+def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shortcuts, "STEP_MAX_S", 0.2)
+    reasons: list[str] = []
+    monitor = LinearizabilityMonitor(Spinning(), Budget())
+    stopper = StopOnViolation(Onlooker(), monitor, reasons.append)
+    process = ProcessId(0)
+    for op, call in enumerate([Write("x", 1), Write("x", 2), Read("x"), Read("x")]):
+        assert stopper.mistake is None
+        stopper.saw(Invoked(time=Nanos(2 * op), op=op, process=process, call=call))
+        stopper.saw(Completed(time=Nanos(2 * op + 1), op=op, process=process, outcome=Ok()))
+    assert reasons == [str(stopper.mistake)]
+    assert "Spinning did not return within 0.2 s" in reasons[0]
+    assert "test_stop_on_violation.py:" in reasons[0]
