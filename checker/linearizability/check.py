@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Generic, TypeAlias, assert_never
+from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
 from hearsay.checker.errors import CheckerError
@@ -39,6 +39,11 @@ from hearsay.mistakes import UserCodeFailed
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns
+
+_ADVICE: Final = (
+    "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
+    " short, or check their order with a checker function (see help(hearsay.Model))"
+)
 
 
 class _Part:
@@ -267,6 +272,7 @@ def _judge(
             what = (
                 f"{_name(key)} is undecided: gave up at op {at} ({describe_op(op)}) "
                 f"after {configurations:,} configurations"
+                f"{_ADVICE if isinstance(model, Guarded) else ''}"
             )
             return KeyVerdict(Inconclusive(cause, what), engine)
         case _:

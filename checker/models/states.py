@@ -12,6 +12,7 @@ from typing import Any, Final, cast
 from hearsay.histories.values import FrozenDict, identity
 
 _ATOMS: Final = frozenset({int, str, bytes, type(None), type})
+_CONTAINERS: Final = frozenset({tuple, list, frozenset, set, dict})
 
 
 class Snapshot:
@@ -33,7 +34,9 @@ class Snapshot:
         self._contents = walk.contents(state)
         self._hash = hash(self._contents)
         is_flat = walk.mutables == 1 and type(state) in (dict, list, set)
-        self._copy = None if not walk.mutables else copy if is_flat else deepcopy
+        is_tree = walk.is_plain and len(walk.ids) == walk.mutables  # No part occurs twice.
+        deep = _copy_plain if is_tree else deepcopy
+        self._copy = None if not walk.mutables else copy if is_flat else deep
         self._state = state
         self.hides_order = bool(walk.dicts)
 
@@ -59,12 +62,24 @@ class Snapshot:
         return state
 
 
+def _copy_plain(part: Any) -> Any:
+    """Do what ``deepcopy`` does, but faster, for a tree of built-in containers."""
+    kind = type(part)
+    if kind is dict:
+        return {key: _copy_plain(value) for key, value in part.items()}
+    if kind is list or kind is tuple:
+        return kind([each if type(each) in _ATOMS else _copy_plain(each) for each in part])
+    return set(part) if kind is set else part
+
+
 @dataclasses.dataclass(slots=True, kw_only=True)
 class _Walk:
     """One pass over a state; ``dicts`` collects, by ``id``, those whose order it ignored."""
 
     ordered: bool
     mutables: int = 0
+    ids: set[int] = dataclasses.field(default_factory=set)
+    is_plain: bool = True
     dicts: dict[int, dict[object, object]] = dataclasses.field(default_factory=dict)
 
     def contents(self, part: Any) -> Hashable:
@@ -75,7 +90,10 @@ class _Walk:
             return kind, identity(part)
         if kind is bool or kind is float or isinstance(part, Enum):
             return kind, part  # The type tells True from 1.
-        self.mutables += not isinstance(part, (tuple, frozenset))
+        self.is_plain &= kind in _CONTAINERS
+        if not isinstance(part, (tuple, frozenset)):
+            self.mutables += 1
+            self.ids.add(id(part))
         match part:
             case tuple() | list() | deque() | bytearray():
                 return kind, *self._each(part)

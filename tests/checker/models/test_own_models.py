@@ -37,7 +37,8 @@ from hearsay.checker.linearizability.weaker.conditions import (
 from hearsay.checker.models import shortcuts
 from hearsay.checker.models.guarded import with_first_states
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.checker.models.states import Snapshot
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
@@ -381,3 +382,56 @@ def test_a_mistake_names_the_users_line(problem: str, monkeypatch: pytest.Monkey
     model = type("Mine", (Model,), {"initial": 0, **MISTAKES[problem]})()
     with pytest.raises(UserCodeFailed, match=rf"Mine.*{problem}.*test_own_models\.py:\d+"):
         check(serial((Count(), 1)), model)
+
+
+class Backlog(Model[dict[str, list[str]]]):
+    """A queue in a nested state, which counts its steps."""
+
+    def __init__(self) -> None:
+        self.initial = {"jobs": []}
+        self.steps = 0
+
+    def apply(self, state: dict[str, list[str]], call: Any) -> tuple[Any, object]:
+        self.steps += 1
+        if isinstance(call, Submit):
+            state["jobs"].append(call.job)
+            return state, None
+        return state, state["jobs"].pop(0) if state["jobs"] else None
+
+
+def bursts(answers: Sequence[int]) -> History:
+    """Return a history in which jobs are submitted ten at once, and then taken one by one."""
+    ops = list(
+        serial(
+            *((Submit(f"j{job}"), None) for job in range(len(answers))),
+            *((Take(), f"j{job}") for job in answers),
+        ).ops
+    )
+    for job in range(len(answers)):
+        last = ops[job // 10 * 10 + 9]
+        ops[job] = replace_fields(ops[job], process=job, completed=last.completed)
+    return History.of(ops)
+
+
+def test_a_long_queue_that_serves_in_the_order_of_the_calls_takes_few_steps() -> None:
+    model = Backlog()
+    verdict = check(bursts(range(100)), model, budget=Budget(deadline=lambda: model.steps > 3000))
+    assert isinstance(verdict, Valid)
+
+
+def test_a_search_that_gives_up_says_what_helps() -> None:
+    model = Backlog()
+    budget = Budget(deadline=lambda: model.steps > 100)
+    verdict = check(bursts(range(30)[::-1]), model, budget=budget)
+    assert isinstance(verdict, Inconclusive)
+    assert "keep queues and lists short" in verdict.detail
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_copy_of_a_state_shares_parts_only_where_the_state_does(is_shared: bool) -> None:
+    job = [{1}]
+    state = {"all": (job,), "held": [job if is_shared else [{1}]]}
+    copied = Snapshot(state, ordered=True).copy()
+    copied["all"][0][0].add(2)
+    assert job == [{1}]
+    assert copied == {"all": ([{1, 2}],), "held": [[{1, 2} if is_shared else {1}]]}

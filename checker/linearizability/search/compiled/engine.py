@@ -36,6 +36,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     FULL,
     IN_WAVE,
     LANES_PER_WORD,
+    MISSES,
     PAUSED,
     POOL,
     REGISTER,
@@ -54,6 +55,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 from hearsay.checker.linearizability.search.compiled.rows import compact, rehash
 from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
+    STEP_COSTS,
     STEPS_AT_FIRST,
     Step,
     with_known,
@@ -90,6 +92,8 @@ WORK: Final = 1 << 17
 """The deadline is checked after this many configurations, which take tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
 """The depth-first search's head start over the breadth-first search, in configurations per op."""
+_LEAD_MAX: Final = 100 * STEP_COSTS
+"""The searches also take turns after this much work of a Python model, whose calls may be slow."""
 _WORK_PER_STATE: Final = 50
 """A search gives up after trying ``_WORK_PER_STATE * Budget.states_max`` configurations in all."""
 
@@ -258,6 +262,8 @@ class _Run:
         """The full history, for trying quick proofs of a violation; set only for registers."""
         self.rival: DepthFirst | None = None
         """The depth-first search that takes turns with this breadth-first search."""
+        self._lead = 0
+        """The work done since the last turn of ``rival``, in configurations."""
         self.foresees = True
         """True if the search looks ahead at later answers."""
         self._shown: CompiledCounterexample | None = None
@@ -399,6 +405,7 @@ class _Run:
             elif status == TRAILS_FULL:
                 self._make_room_for_trails()
             elif status == STEPS_MISSING:
+                self._lead += STEP_COSTS * int(scalars[MISSES])
                 self._learn_steps()
             elif status == TRUNCATING:
                 self._exact = self._snapshot()
@@ -406,10 +413,11 @@ class _Run:
                 scalars[TRUNCATED] = 1
             else:
                 assert status == PAUSED, "all other statuses are handled above"
+                self._lead += WORK
             if scalars[EXPLORED] > self.work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
-            if status == PAUSED and self.rival is not None:
-                guessed = self.rival.answer_within(WORK)
+            if self.rival is not None and (status == PAUSED or self._lead >= _LEAD_MAX):
+                guessed, self._lead = self.rival.answer_within(self._lead), 0
                 if guessed is not None:
                     raise _Won(guessed)
             if self._budget.deadline():
