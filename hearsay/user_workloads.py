@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from difflib import get_close_matches
+from inspect import getattr_static
 from pathlib import Path
 from typing import Any, Final
 
@@ -110,6 +112,12 @@ def _problem_of(chosen: Any) -> str:
         return f".model is {model!r}, not an instance of a hearsay.Model or a stock model's name"
     if not isinstance(checkers, Collection) or not all(map(_is_checker, checkers)):
         return f".checkers is {checkers!r:.80}, not a tuple of functions; one needs a comma"
+    for member in ("model", "checkers", "final_calls"):
+        # Misspelt, one of these would be left out silently, and the run might be valid without it.
+        if getattr_static(chosen, member) is getattr(Workload, member):
+            own = set(dir(chosen)) - set(dir(Workload))
+            for typo in get_close_matches(member, [each for each in own if each[0] != "_"], 1, 0.9):
+                return f".{typo} means nothing to Hearsay; did you mean {member}?"
     if model is None and not checkers:
         return " has neither a model nor checkers, so nothing would be judged"
     kinds: Collection[object] = shapes_of(chosen.answers)

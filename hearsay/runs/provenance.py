@@ -9,8 +9,10 @@ from typing import Final
 
 import msgspec
 
+from hearsay.loading import names_code
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
+from hearsay.user_workloads import absolute
 from hearsay.wall_clock import utc_now
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
@@ -40,6 +42,7 @@ def record_of(
         world=msgspec.to_builtins(world, str_keys=True),
         script=script,
         campaign=campaign,
+        system_place=absolute(options.system, "system") if names_code(options.system) else "",
     )
 
 

@@ -53,6 +53,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
             live run.
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.
+        system_place: The system's name with an absolute path, if it is in a file; else empty.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -66,6 +67,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     world: dict[str, Any] | None = None
     script: Script | None = None
     campaign: str = ""
+    system_place: str = ""
 
     @property
     def is_simulated(self) -> bool:

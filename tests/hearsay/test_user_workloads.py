@@ -122,6 +122,7 @@ def test_workload_in_a_file_is_repeated_by_its_place(file: Path) -> None:
     [
         ("checkers = ()", "neither a model nor checkers"),
         ("checkers = tickets_are_small", "not a tuple of functions"),
+        ("final_call = lambda self: []", "final_call means nothing.*did you mean final_calls"),
         ("model = Model", "not an instance of a hearsay.Model"),
         ("name = '../up'", "use letters"),
         ("answers = {'draw': int}", "not a class of calls"),
@@ -154,6 +155,14 @@ def test_run_is_judged_again_by_the_file_that_it_names(
     assert (code, "which should define the workload, does not exist" in said) == (2, True)
     assert "draw" in command("history", latest)[1]
     assert "large-ticket" in command("explain", latest)[1]
+
+
+def test_run_is_replayed_from_another_directory(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert run()[0] == 0
+    monkeypatch.chdir(file.parent / "runs")
+    assert command("replay", "latest", "--store", ".")[0] == 0
 
 
 def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> None:
