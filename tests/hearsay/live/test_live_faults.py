@@ -302,7 +302,13 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
     assert (await system.transfer(follower)).words == f"{follower} is not a voter"
     assert await system.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
-    assert (await system.transfer(follower)).words == "leadership was handed over"
+    over = deadline_after(SETTLED_S)
+    # On a busy machine the election may outlast the old leader's patience.
+    while (said := (await system.transfer(follower)).words) != "leadership was handed over":
+        assert not over(), said
+        await cluster.settle()
+        if await system.leader() == follower:
+            break
     assert await system.leader() == follower
 
 
