@@ -64,7 +64,8 @@ class Workload:
             Like ``checkers``, it may be a property that depends on options.
         checkers: Functions that take the ``History`` and yield or return its anomalies; see
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
-            *valid* if some answer showed something, and *inconclusive* otherwise.
+            *valid* if some answer showed something, and *inconclusive* otherwise.  They run first;
+            after an anomaly, the search for the ``model`` gets only a few seconds.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok((answer,))``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is a mistake of the client, and ends the run with exit code

@@ -17,7 +17,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.inspector import Inspector, ask, inspect_run
-from hearsay.judging.judge import checks_of_journal, judge
+from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
@@ -76,8 +76,9 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
     warnings += shortfalls(record, journal.events, history)
-    checks = checks_of(checkers, journal.events, history, traces, budget)
-    verdicts = {name: check() for name, check in checks.items()}
+    verdicts = judge_all({each.name: each for each in checkers}, history, budget)
+    checks = checks_of_journal(journal.events, history, traces)
+    verdicts |= {name: check() for name, check in checks.items()}
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(

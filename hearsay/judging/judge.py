@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.faults import check_faults
+from hearsay.checker.functions import FunctionChecker
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.moments import in_time
-from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
@@ -35,6 +37,27 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
         return run_guarded(check)
     except ForeignCall as error:
         raise BadInput(str(error)) from error
+
+
+def judge_all(
+    checkers: Mapping[str, Checker], history: History, budget: Budget
+) -> dict[str, Verdict]:
+    """Return the verdict of each checker, by name, as ``judge`` does.
+
+    A user's functions go first. If one finds a violation, a search can only add evidence, so it
+    gets no more time than the search for evidence has.
+    """
+    first = {
+        name: judge(checker, history, budget)
+        for name, checker in checkers.items()
+        if isinstance(checker, FunctionChecker)
+    }
+    if any(isinstance(verdict, Invalid) for verdict in first.values()):
+        budget = replace(budget, deadline=budget.for_evidence().deadline)
+    return {
+        name: first[name] if name in first else judge(checker, history, budget)
+        for name, checker in checkers.items()
+    }
 
 
 def run_guarded(check: Callable[[], Verdict]) -> Verdict:

@@ -47,7 +47,7 @@ from hearsay.judging.check_spec import (
     check_spec_of,
 )
 from hearsay.judging.hints import beginning_hint, options_for
-from hearsay.judging.judge import checks_of_journal, judge
+from hearsay.judging.judge import checks_of_journal, judge_all
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
@@ -349,7 +349,8 @@ def _verdicts(
         replace(each, timed=reading.timed) if isinstance(each, WeakerChecker) else each
         for each in spec.checkers
     ]
-    verdicts = {each.name: judge(spec.from_beginning(each), history, budget) for each in checkers}
+    named = {each.name: spec.from_beginning(each) for each in checkers}
+    verdicts = judge_all(named, history, budget)
     if spec.is_run:
         checks = checks_of_journal(reading.events, reading.history, {})
         verdicts |= {name: check() for name, check in checks.items()}

@@ -16,12 +16,12 @@ import pytest
 from hearsay import Anomaly, Call, History, Ok, Op, Read, Workload, Write, option
 from hearsay.checker import functions
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
 from hearsay.driver import user_generator
 from hearsay.driver.planning import live_options
 from hearsay.errors import BadInput
 from hearsay.histories.op import Nanos, ProcessId
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import judge, judge_all
 from hearsay.mistakes import UserCodeFailed
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, workload_of
@@ -219,16 +219,40 @@ def test_mistake_in_a_generator_is_blamed_on_its_line(
         user_generator.generator_of(own(**members), random.Random(1)).next(context)
 
 
-def verdict_of(checker: Any, answer: int | None = 1) -> Verdict:
+def one_read(answer: int | None) -> History:
     call: Call = Read("x")
     at, process = Nanos(1), ProcessId(0)
     op = Op(index=0, process=process, call=call, outcome=Ok((answer,)), invoked=at, completed=at)
-    return judge(all_checkers(own(checkers=(checker,)))[0], History.of([op]), Budget())
+    return History.of([op])
+
+
+def verdict_of(checker: Any, answer: int | None = 1) -> Verdict:
+    return judge(all_checkers(own(checkers=(checker,)))[0], one_read(answer), Budget())
 
 
 def test_quiet_checker_is_valid_only_if_something_was_observed() -> None:
     assert isinstance(verdict_of(lambda _: []), Valid)
     assert isinstance(verdict_of(lambda _: [], answer=None), Inconclusive)
+
+
+@pytest.mark.parametrize("finds", [True, False])
+def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
+    is_late: list[bool] = []
+
+    class Search:
+        name = "search"
+
+        def check(self, history: History, budget: Budget) -> Verdict:
+            is_late.append(budget.deadline())
+            return Inconclusive(Cause.TIME_LIMIT, f"{len(history.ops)} operations")
+
+    def rule(history: History) -> list[Anomaly]:
+        return [Anomaly("wrong", "it is wrong", ops=history.ops)] if finds else []
+
+    checkers: Any = {"search": Search(), "rule": functions.FunctionChecker("rule", rule)}
+    budget = Budget(explaining=lambda: lambda: True)
+    verdicts = judge_all(checkers, one_read(1), budget)
+    assert (list(verdicts), is_late) == (["search", "rule"], [finds])
 
 
 def test_anomaly_has_its_operations_as_evidence() -> None:

@@ -22,7 +22,8 @@ NOTEBOOK = """
 import asyncio, sys
 from dataclasses import dataclass
 import hearsay
-from examples.run import Client, Store
+sys.path.append("examples")
+from run import Client, Store
 
 @dataclass(frozen=True)
 class Swap(hearsay.Call):

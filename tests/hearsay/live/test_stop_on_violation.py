@@ -12,7 +12,7 @@ from hearsay.checker.models import shortcuts
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.driver import Phase
-from hearsay.histories.call import Ok, Read, Write
+from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.lab.exploration.swarm import draw_plan
@@ -92,7 +92,8 @@ def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.Monk
     monitor = LinearizabilityMonitor(Spinning(), Budget())
     stopper = StopOnViolation(Onlooker(), monitor, reasons.append)
     process = ProcessId(0)
-    for op, call in enumerate([Write("x", 1), Write("x", 2), Read("x"), Read("x")]):
+    calls: list[Call] = [Write("x", 1), Write("x", 2), Read("x"), Read("x")]
+    for op, call in enumerate(calls):
         assert stopper.mistake is None
         stopper.saw(Invoked(time=Nanos(2 * op), op=op, process=process, call=call))
         stopper.saw(Completed(time=Nanos(2 * op + 1), op=op, process=process, outcome=Ok()))

@@ -14,6 +14,7 @@ from playwright.sync_api import Browser, expect, sync_playwright
 from hearsay.histories.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
+from hearsay.histories.op import replace_fields
 from hearsay.report.data import ReportData
 from hearsay.report.page import render
 from hearsay.system_under_test.names import SECOND
@@ -280,6 +281,14 @@ def test_activity_of_each_node_follows_the_moment(show: Show) -> None:
         tab.ask("() => hearsay.pickMoment(5e9)")
         _, cut, *_ = tab.ask(cells)
         assert cut == "cut off from n1, n2"
+
+
+def test_calls_without_a_key_have_a_name_in_the_filter(show: Show) -> None:
+    first, second, *_ = (op for op in valid_report().history if isinstance(op.call, Read))
+    history = History((replace_fields(first, call=Read("")), second))
+    with show(report_of(history, {"linearizability": valid("2 keys")})) as tab:
+        tab.page.select_option("#by-key", label="(none)")
+        assert tab.text("#filtered") == "1 of 2"
 
 
 def test_filters_keep_exactly_what_they_name(show: Show) -> None:

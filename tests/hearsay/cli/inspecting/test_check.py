@@ -15,7 +15,6 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.judging.judge import judge
-from hearsay.library import check
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import python
 
@@ -270,7 +269,7 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
         budgets.append(budget)
         return judge(checker, history, budget)
 
-    monkeypatch.setattr(check, "judge", judged)
+    monkeypatch.setattr("hearsay.judging.judge.judge", judged)
     assert hearsay_here(command, valid, "--jobs", "4").returncode == 0
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 
