@@ -90,10 +90,11 @@ class Model(Generic[State]):
 
     The search takes longer the more states the calls can lead to. If it gives up, the verdict is
     inconclusive; small states, fewer clients, ``independent_keys`` and ``observes_only`` help.
-    Order costs most: each pair of concurrent calls that add to a queue doubles the states, until
-    an answer shows which came first. So let the workload take out more than it puts in; or keep
-    the elements in a set, let ``step`` accept any of them, and check their order in a function of
-    ``Workload.checkers``.
+    Queues cost most: each pair of concurrent calls that add to one doubles the states until an
+    answer shows their order, and each call of unknown outcome multiplies them again. Twenty
+    waiting jobs and a killed node can be too much. So let the workload take out far more than it
+    puts in; or use the stock model "queue" with unique elements; or leave the model out, and
+    state each rule ("no job is lost") as a function in ``Workload.checkers``.
 
     Every model can be checked for the condition "sequential". For "regular", "safe",
     "monotonic-reads" and "bounded-staleness" it must be a register, and say so with two methods:

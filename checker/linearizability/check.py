@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
 _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
-    " short, or check their order with a checker function (see help(hearsay.Model))"
+    " short, or replace the model by checker functions (see help(hearsay.Model))"
 )
 
 
