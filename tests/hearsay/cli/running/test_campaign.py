@@ -162,7 +162,13 @@ def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
     assert str(page) in done.stdout
     assert "raft: terms never go back" in page.read_text()
     summary = result(tmp_path)
-    assert summary["counts"] == {"valid": 3, "invalid": 2, "inconclusive": 0, "environment": 0}
+    assert summary["counts"] == {
+        "valid": 3,
+        "invalid": 2,
+        "inconclusive": 0,
+        "environment": 0,
+        "unharmed": 0,
+    }
     groups = summary["groups"]
     assert isinstance(groups, list)
     assert groups[0]["story"]
