@@ -161,7 +161,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
         def test_it(hearsay_live):
             hearsay_live(workload="append", bug="read-skew", faults="none", rate=200, time=2)
 
-        def test_what_is_not_expected_to_be_valid(hearsay_live):
+        def test_run_may_be_invalid(hearsay_live):
             judged = hearsay_live.judge(time=0.1, faults="none", rate=1)
             assert "linearizable" in judged.verdicts
     """)

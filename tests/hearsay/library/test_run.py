@@ -119,21 +119,21 @@ def test_repeat_returns_the_worst_run(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("stale_with_seed_2")
-@pytest.mark.parametrize(("seed", "is_told"), [(2, True), (1, False)])
+@pytest.mark.parametrize(("seed", "is_announced"), [(2, True), (1, False)])
 def test_invalid_is_announced_before_the_search_for_evidence(
-    tmp_path: Path, seed: int, *, is_told: bool
+    tmp_path: Path, seed: int, *, is_announced: bool
 ) -> None:
-    told: list[bool] = []
+    announced: list[bool] = []
 
     class Watcher(library.RunWatcher, CheckProgress):
         def checking(self) -> nullcontext[CheckProgress]:
             return nullcontext(self)
 
         def explaining(self) -> None:
-            told.append(True)
+            announced.append(True)
 
     run(tmp_path, seed=seed, watcher=Watcher())
-    assert bool(told) is is_told
+    assert bool(announced) is is_announced
 
 
 @pytest.mark.usefixtures("stale_with_seed_2")
