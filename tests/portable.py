@@ -32,6 +32,7 @@ COMMANDS: Final = (
     ("simulate --seeds 1..2 --workload register --faults kill --time 10", 0),
     ("run --faults partition,kill --time 10 --seed 1", 0),
     ("run --system store/system.py --nodes 1 --faults none --time 3 --seed 1", 0),
+    ("run --system examples/workload.py --faults kill --time 3 --seed 1", 0),
     (f"run {POSTGRES} --faults kill --time 10 --seed 1", 0),
 )
 """The stranger's commands, each with its exit code."""
@@ -64,9 +65,8 @@ def main() -> None:
         folder.chmod(0o755)
         stranger = Stranger(folder / "stranger")
         hearsay = _install(stranger, build_wheel(folder), folder)
-        shutil.copytree(ROOT / "histories" / "corpus", stranger.folder / "corpus")
-        shutil.copytree(ROOT / "docs" / "store", stranger.folder / "store")
-        _run("chmod", "-R", "a+rX", stranger.folder / "corpus", stranger.folder / "store")
+        for source in map(ROOT.joinpath, ("histories/corpus", "docs/store", "examples")):
+            _run("chmod", "-R", "a+rX", shutil.copytree(source, stranger.folder / source.name))
         for command, code in COMMANDS:
             stranger.run(hearsay, *shlex.split(command), code=code)
 
