@@ -121,7 +121,8 @@ class Reserve:
         return (Pending(until) if left else EXHAUSTED), self._with(inners, context.concurrency)
 
     def update(self, completion: Completion) -> Generator:
-        assert self.workers is not None, "update() was called before the first next()"
+        if self.workers is None:  # It is mixed with another generator, which made this call.
+            return self
         inners = [inner for _, inner in self.parts] + [self.rest]
         for at, (first, count) in enumerate(self._ranges(self.workers)):
             if first <= completion.process % self.workers < first + count:

@@ -292,6 +292,11 @@ def test_reserved_workers_are_all_there_are_to_their_generator() -> None:
     }
 
 
+def test_reserve_ignores_a_call_that_ended_before_its_first_turn() -> None:
+    reserve = Reserve(((1, once(Read("a"))),), Calls(()))
+    assert reserve.update(Completion(Nanos(0), ProcessId(0), Read("b"), Ok((None,)))) is reserve
+
+
 def test_workers_without_a_generator_stay_idle() -> None:
     done = run(Reserve(((2, Limit(9, READS)),), Calls(())), takes(MS))
     assert {one.process for one in done} == {0, 1}
