@@ -336,6 +336,10 @@ def _sees_own_writes(history: History) -> bool:
             if own and isinstance(_installed(op, {})[key], tuple):
                 if not isinstance(answer, tuple) or answer[-len(own) :] != own:
                     return False
+                # A list that has not grown ends with others' equal elements, not with its own.
+                before = dict(_seen_outside(op)).get(key)
+                if isinstance(before, tuple) and len(answer) < len(before) + len(own):
+                    return False
             elif own and answer != own[-1]:
                 return False
     return True
