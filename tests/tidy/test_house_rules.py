@@ -136,7 +136,7 @@ def test_a_planted_problem_is_seen() -> None:
 
 
 def test_a_committed_run_store_would_be_seen() -> None:
-    assert unwanted(["README.md", "runs/latest/run.json", "a/b.pyc"]) == [
+    assert unwanted(["hearsay/runs/store.py", "runs/latest/run.json", "a/b.pyc"]) == [
         "runs/latest/run.json",
         "a/b.pyc",
     ]
