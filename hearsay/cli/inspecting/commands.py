@@ -285,7 +285,7 @@ def faults(
     ] = BUILT_IN,
     json: JsonOption = False,
 ) -> None:
-    """List the kinds of faults that a system suffers, or describe one."""
+    """List the faults that a system suffers, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
     raise typer.Exit(show_faults(name, system, as_json=json))
