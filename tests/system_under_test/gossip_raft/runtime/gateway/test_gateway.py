@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from contextlib import AsyncExitStack, closing
 from pathlib import Path
 
 import httpx
@@ -96,11 +97,12 @@ async def test_a_window_that_moves_while_it_is_read_leaves_no_gap(
 
 @pytest.mark.live
 async def test_put_all_answers_when_committed_whichever_node_leads(tmp_path: Path) -> None:
-    async with live_cluster(tmp_path) as cluster:
+    async with live_cluster(tmp_path) as cluster, AsyncExitStack() as stack:
         await cluster.write(Put("x", 1), Append("l", "a"))
-        port = ReservedPort()
+        port = stack.enter_context(closing(ReservedPort()))
         file = cluster.configuration(port.address)
         gateway = GatewayProcess(file, tmp_path / "gateway.log", unexpected, timeout_s=3)
+        stack.push_async_callback(gateway.kill)
         async with httpx.AsyncClient(base_url=f"http://{await gateway.start()}") as http:
             # There are more requests than nodes, so every node is some session's first contact.
             for number in range(5):
@@ -137,11 +139,14 @@ async def test_put_all_answers_when_committed_whichever_node_leads(tmp_path: Pat
             assert answer.status_code == 504
             assert "outcome unknown" in answer.json()["error"]
 
-            for process in others:
-                await process.kill()
+        for process in others:
+            await process.kill()
+        # A request on a connection whose end the gateway has not yet seen has an unknown outcome.
+        # Only a new gateway is certain to have none.
+        assert await gateway.stop() == 0
+        async with httpx.AsyncClient(base_url=f"http://{await gateway.start()}") as http:
             answer = await http.post("/put_all", json=[{}], timeout=30)
             assert answer.status_code == 503
             assert answer.headers["Retry-After"] == "1"
             assert (await http.get("/log")).status_code == 503
         assert await gateway.stop() == 0
-        port.close()
