@@ -100,12 +100,6 @@ def _lacking(system: System) -> Mapping[type, str]:
     if not overrides(system, "command"):
         lacking |= dict.fromkeys((Terminable, *_ON_REQUEST), "runs outside Hearsay")
         methods |= {Killable: ("kill", "start"), Pausable: ("pause", "resume")}
-    elif not system.files:
-        lacking |= dict.fromkeys(
-            (Damageable, Powered),
-            "does not name the files to damage; give it the attribute files, such as"
-            ' files = ("data/*.log",)',
-        )
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"

@@ -17,7 +17,6 @@ from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.faults.full_disk import FullDisk
 from hearsay.systems.faults.named_files import NamedFiles
-from hearsay.systems.faults.syncs import SyncLog
 from hearsay.wall_clock import deadline_after, pause
 
 REFUSAL_MAX_S: Final = 10.0
@@ -32,7 +31,7 @@ _LINE_MAX: Final = 200
 
 
 class Damaged:
-    """A base class that implements ``Damageable``, ``Powered`` and ``Fillable``.
+    """A base class that implements ``Damageable`` and ``Fillable``.
 
     It damages the files that the user lists in ``System.files``, and fills the disks of nodes.
     """
@@ -58,7 +57,6 @@ class Damaged:
         self._files: Final = {node: NamedFiles(directory / node, patterns) for node in nodes}
         self._damage_rng: Final = rng
         self._recorder: Final = recorder
-        self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
         """The nodes that we are watching because a disk fault may make them refuse to run.
@@ -86,16 +84,11 @@ class Damaged:
     def _runs(self, node: NodeId) -> bool: ...
 
     def _preloading(self, node: NodeId, directory: Path) -> Mapping[str, str]:
-        """Prepare disk faults for ``node``; return the environment variables that enable them.
-
-        This also opens the log of the node's fsyncs, and records all its existing data as synced.
-        """
+        """Prepare disk faults for ``node``; return the environment variables that enable them."""
         if self._recorder is None:
             return {}
-        self._syncs[node] = log = SyncLog(self._recorder, self._recorder.with_name(node))
-        log.add(self._files[node].find())
         self._disks[node] = disk = FullDisk(directory, self._recorder.with_name(f"{node}-full"))
-        return {**log.environment, **disk.environment}
+        return {"LD_PRELOAD": str(self._recorder), **disk.environment}
 
     async def impose_on_disk(self, node: NodeId, condition: Full) -> None:
         del condition
@@ -115,11 +108,6 @@ class Damaged:
     async def repair_disk(self, node: NodeId) -> None:
         while node in self._disks and self._disks[node].is_full:
             self._disks[node].free()
-
-    async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
-        await self.kill(node)
-        files, syncs = self._files[node], self._syncs[node]
-        return await asyncio.to_thread(files.lose_unsynced, syncs, self._damage_rng, torn=torn)
 
     async def tear_log(self, node: NodeId) -> Evidence:
         await self.kill(node)

@@ -80,7 +80,7 @@ class Machines(Damaged):
 
     async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
         if not self._injects("power"):
-            return await super().lose_power(node, torn=torn)
+            raise NotImplementedError
         did = await self._members[node].failpoints.impose(PowerLoss(torn))
         await self.kill(node)
         return Evidence(did.words, effect=did.effect is not False)

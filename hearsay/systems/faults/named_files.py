@@ -17,7 +17,6 @@ from typing import Final
 
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.processes.bits import flip
-from hearsay.systems.faults.syncs import SyncLog, inode_of
 
 OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
@@ -102,36 +101,6 @@ class NamedFiles:
             file.seek(0, os.SEEK_END)
             file.write(part)
         return Evidence(f"left {len(part)} bytes of an unfinished write at the end of {name}", True)
-
-    def lose_unsynced(self, syncs: SyncLog, rng: random.Random, *, torn: bool) -> Evidence:
-        """Cut off the data appended since each file's last sync; keep part of it if ``torn``.
-
-        Bytes that were overwritten in place stay as they are: nobody knows what was there before.
-        """
-        synced = syncs.sizes()
-        if synced is None:
-            why = "the node syncs in other ways than by fsync and fdatasync"
-            return Evidence(
-                f"lost nothing, because Hearsay cannot tell what was synced: {why}", effect=False
-            )
-        if not (found := self.find()):
-            return self._nothing()
-        lost, has_grown = [], False
-        for path in found:
-            size, known = path.stat().st_size, synced.get(inode_of(path), frozenset())
-            has_grown |= len(known) > 1 and not _is_preallocated(path)
-            kept = max(known, default=0)
-            if size > kept:
-                kept += rng.randrange(1, size - kept) if torn and size - kept > 1 else 0
-                os.truncate(path, kept)
-                lost.append(f"{size - kept:,} bytes of {path.relative_to(self._directory)}")
-        syncs.add(self.find())
-        if lost:
-            return Evidence(f"lost {', '.join(lost)}, which had not been synced", effect=True)
-        if has_grown:
-            return Evidence("lost nothing, because all was synced", effect=True)
-        why = "no file in System.files has grown (preallocated space does not count)"
-        return Evidence(f"lost nothing, because {why}", effect=False)
 
     def mend(self) -> bool:
         """Flip every damaged bit back, and return whether that was possible for all of them.

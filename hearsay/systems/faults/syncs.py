@@ -9,8 +9,6 @@ from __future__ import annotations
 import shutil
 import struct
 import subprocess
-from collections import defaultdict
-from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -53,41 +51,3 @@ def build_library(directory: Path) -> Path:
             f" {' '.join(command)} failed: {done.stderr.strip()}"
         )
     return library
-
-
-class SyncLog:
-    """The record of what the processes of one node have synced since the run began."""
-
-    def __init__(self, library: Path, file: Path) -> None:
-        """Create ``file``, world-writable, for ``library`` to append its records to."""
-        file.touch()
-        file.chmod(0o666)
-        self._file = file
-        self.environment: Final[Mapping[str, str]] = {
-            "LD_PRELOAD": str(library),
-            "HEARSAY_SYNCS": str(file),
-        }
-
-    def add(self, files: Iterable[Path]) -> None:
-        """Count the current contents of these files as synced."""
-        with self._file.open("ab") as log:
-            for path in files:
-                log.write(_RECORD.pack(*inode_of(path), path.stat().st_size))
-
-    def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
-        """Map each file to the set of sizes that it had at its syncs.
-
-        Return ``None`` if the node also syncs by other means than fsync and fdatasync, since those
-        syncs are not recorded.
-        """
-        found = defaultdict(set)
-        for device, inode, size in _RECORD.iter_unpack(self._file.read_bytes()):
-            found[device, inode].add(size)
-        if (0, 0) in found:
-            return None
-        return {inode: frozenset(sizes) for inode, sizes in found.items()}
-
-
-def inode_of(path: Path) -> Inode:
-    status = path.stat()
-    return status.st_dev, status.st_ino

@@ -107,7 +107,8 @@ class System(abc.ABC):
             as a rolled-back transaction. Each is an exception class or an error code: "40001"
             (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
         files: Globs for the files that hold a node's durable data, relative to its directory:
-            ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
+            ``("data/wal/*.log",)``.  Power losses and damage hit only these.  By default they are
+            all files in the directory, except ``server.log``.
         grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
             client gives up by itself at that limit, so that its own error gets into the history.
         messages: How proxies can tell single messages apart.  With "lines", each message between
@@ -152,7 +153,7 @@ class System(abc.ABC):
     user: str | None = None
     log_alarms: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
-    files: Sequence[str] = ()
+    files: Sequence[str] = ("**/*",)
     messages: Literal["lines", "grpc"] | Multiplexed | None = None
     smart_clients: bool = False
     never_blocks: bool = False

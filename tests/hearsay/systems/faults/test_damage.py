@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
-from hearsay.nemesis.fault import FillDisk, FlipBit, LosePower, TearLog
+from hearsay.nemesis.fault import FillDisk, FlipBit, TearLog
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, Named
 from hearsay.system_under_test.names import NodeId
@@ -111,25 +111,6 @@ async def test_an_unfinished_write_is_cut_off(tmp_path: Path) -> None:
         assert await system.read(0) == tuple(ELEMENTS)
 
 
-async def test_a_loss_of_power_takes_what_was_not_synced(tmp_path: Path) -> None:
-    async with sets(tmp_path, powered=True, syncs="no") as system:
-        lost = await inject(LosePower(All()), system, random.Random(1))
-        assert (
-            lost.detail == f"lost {12 * len(ELEMENTS)} bytes of sets.log, which had not been synced"
-        )
-        await undo(lost, system)
-        assert await system.read(0) == ()
-
-
-async def test_a_loss_of_power_takes_nothing_that_was_synced(tmp_path: Path) -> None:
-    async with sets(tmp_path, powered=True) as system:
-        lost = await inject(LosePower(All(), torn=True), system, random.Random(1))
-        assert lost.detail == "lost nothing, because all was synced"
-        assert lost.effect
-        await undo(lost, system)
-        assert await system.read(0) == tuple(ELEMENTS)
-
-
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
     async with sets(tmp_path, powered=True) as system:
         unused = await inject(FillDisk(All()), system, random.Random(1))
@@ -154,7 +135,6 @@ async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fault", "careless"),
     [
-        ("power", "syncs"),
         pytest.param("flip-bit", "checksums", marks=pytest.mark.deep),
         pytest.param("tear,flip-bit", "", marks=pytest.mark.deep),
     ],
