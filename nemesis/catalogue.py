@@ -33,12 +33,14 @@ class Catalogue:
         obstacle: Returns why the system cannot suffer a fault, or ``None`` if it can.
         is_routine: Returns whether a possible fault is planned unasked. If not, it is planned only
             for a kind that is named, and that has no routine variant.
+        means: Returns the name of the means by which a fault is injected.
     """
 
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
     roles: Collection[str] = ()
     obstacle: Callable[[Fault], str | None] = lambda _: None
     is_routine: Callable[[Fault], bool] = lambda _: True
+    means: Callable[[Fault], str] = lambda _: "the simulator"
 
     def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
         """Return the variants of ``kind`` that the system suffers; there is at least one.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from typing import Final
 
 from hearsay.errors import BadInput
@@ -10,11 +11,12 @@ from hearsay.histories.cluster.fault_effects import EFFECTS
 from hearsay.mistakes import defined_at
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Custom, Fault, FlappingPrimary, HealAll, LoseDisk, ReplaceNode
+from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition
 from hearsay.nemesis.kinds import FAULT_KINDS, FaultKind, FaultSeries, Variant
 from hearsay.nemesis.target import parse_target
 from hearsay.runs.options import ALL
-from hearsay.system_under_test.conditions import Lossy, RpcFault
+from hearsay.system_under_test.conditions import Cut, Lossy, RpcFault
 from hearsay.system_under_test.control import (
     Crashable,
     Damageable,
@@ -29,8 +31,10 @@ from hearsay.system_under_test.control import (
     Transferable,
 )
 from hearsay.system_under_test.names import SECOND
+from hearsay.systems.faults.fake_time import LIBFAKETIME
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.means import Means
 
 _ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable})
 """Hearsay's means for these damage files blindly, or need a library that some programs ignore."""
@@ -46,6 +50,8 @@ FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
 _TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
+_METHODS: Final = Means("the system's methods")
+
 _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
 
@@ -57,10 +63,18 @@ def catalogue_of(system: System) -> Catalogue:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
     lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
+    table = _means(system)
+
+    def means(fault: Fault) -> Means:
+        return next((table[need] for need in table if need in _needs(fault)), _METHODS)
+
+    @cache
+    def trial(chosen: Means) -> str | None:
+        return chosen.obstacle(system)
 
     def obstacle(fault: Fault) -> str | None:
         why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
-        return why and f"{type(system).__name__} {why}"
+        return f"{type(system).__name__} {why}" if why else trial(means(fault))
 
     def is_routine(fault: Fault) -> bool:
         if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
@@ -75,6 +89,7 @@ def catalogue_of(system: System) -> Catalogue:
         roles=tuple(system.roles),
         obstacle=obstacle,
         is_routine=is_routine,
+        means=lambda fault: means(fault).name,
     )
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"
@@ -83,6 +98,27 @@ def catalogue_of(system: System) -> Catalogue:
         if (refusal := catalogue.refusal(Custom(parse_target(each.target), name))) is not None:
             raise BadInput(f"{where}: {': '.join(refusal)}")
     return catalogue
+
+
+def _means(system: System) -> Mapping[type, Means]:
+    """Return the means for each need of a fault; the first entry that a fault needs counts."""
+    preloaded, signals = Means("a preloaded library"), Means("signals")
+    table: dict[type, Means] = {
+        Reconfigurable: _METHODS,
+        Skewable: LIBFAKETIME,
+        Powered: preloaded,
+        Fillable: preloaded,
+        DiskFaulty: preloaded,
+        Crashable: preloaded,
+        Damageable: Means("changing files"),
+        LinkFault: Means("proxies"),
+        Terminable: signals,
+        Pausable: _METHODS if overrides(system, "pause") else signals,
+        Killable: _METHODS if overrides(system, "kill") else signals,
+    }
+    if overrides(system, "cut"):
+        table = {Cut: _METHODS, **table}
+    return table | dict.fromkeys(_native(system), _METHODS)
 
 
 def _lacking(system: System) -> Mapping[type, str]:
@@ -118,11 +154,11 @@ def _native(system: System) -> frozenset[type]:
 
 
 def _needs(fault: Fault) -> tuple[type, ...]:
-    """Return the capabilities that ``fault`` needs, its class, and that of its condition."""
+    """Return the capabilities that ``fault`` needs, its classes, and that of its condition."""
     if isinstance(fault, HealAll):
         return ()
     condition = [type(fault.condition)] if isinstance(fault, Imposed) else []
-    return (*fault.needs, type(fault), *condition)
+    return (*fault.needs, *type(fault).__mro__, *condition)
 
 
 def _kind(name: str, method: FaultMethod) -> FaultKind:

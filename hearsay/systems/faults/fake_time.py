@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.errors import BadInput
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import PPM
@@ -22,6 +21,7 @@ from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems import launcher
 from hearsay.systems.faults.executable import why_deaf
+from hearsay.systems.means import Means
 from hearsay.wall_clock import pause, utc_now
 
 LIBRARY: Final = "faketime/libfaketimeMT.so.1"
@@ -31,21 +31,18 @@ VARIABLE: Final = "HEARSAY_LIBFAKETIME"
 """The environment variable that gives the path of libfaketime, overriding the default locations."""
 
 
-def find_library() -> Path:
-    """Return the path of libfaketime.
-
-    Raises:
-        BadInput: It is not installed.
-    """
+def find_library() -> Path | None:
+    """Return the path of libfaketime; ``None`` if it is not installed."""
     if named := os.environ.get(VARIABLE):
         return Path(named)
-    for place in PLACES:
-        for found in sorted(Path("/").glob(f"{place[1:]}/{LIBRARY}")):
-            return found
-    raise BadInput(
-        "--faults: clock faults on your own system need libfaketime, which is not installed"
-        f" (apt install libfaketime, or set {VARIABLE} to its path)"
-    )
+    found = (path for place in PLACES for path in sorted(Path("/").glob(f"{place[1:]}/{LIBRARY}")))
+    return next(found, None)
+
+
+_MISSING: Final = (
+    f"libfaketime is not installed (apt install libfaketime, or set {VARIABLE} to its path)"
+)
+LIBFAKETIME: Final = Means("libfaketime", lambda _: None if find_library() else _MISSING)
 
 
 def who_is_deaf(root: int, library: str) -> str | None:

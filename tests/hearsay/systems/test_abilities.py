@@ -18,9 +18,12 @@ from hearsay.nemesis.kinds import KINDS, faults_of
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.system_table import BUILT_IN
+from hearsay.system_under_test.control import Skewable
 from hearsay.system_under_test.names import SECOND, Nanos
+from hearsay.systems import abilities
 from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import load_system
+from hearsay.systems.means import Means
 from tests.hearsay.systems.test_file import Base, method, system
 from tests.nemesis.fake_system import node_names
 
@@ -57,7 +60,7 @@ def faults(made: System, kind: str) -> set[str]:
         ("command add_node remove_node", "membership", "remove-node"),
         ("command transfer_leadership", "membership", "transfer-leadership"),
         ("address cut heal", "non-transitive", "non-transitive"),
-        ("command", "disk", "fill-disk"),
+        ("command", "disk", "fill-disk flip-bit"),
     ],
 )
 def test_a_kind_keeps_the_variants_that_are_possible(
@@ -155,3 +158,24 @@ def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
     assert catalogue.suffered() == STOCK.suffered()
     assert catalogue.routine() == KINDS
+
+
+def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    tried: list[System] = []
+
+    def obstacle(made: System) -> str:
+        tried.append(made)
+        return "the kernel refuses (ask for a newer one)"
+
+    monkeypatch.setattr(abilities, "_means", lambda _: {Skewable: Means("magic", obstacle)})
+    catalogue = catalogue_of(Store())
+    catalogue.variants("kill", THREE)
+    assert not tried
+    with pytest.raises(ImpossiblePlan, match=r"skew: the kernel refuses \(ask"):
+        catalogue.variants("skew", THREE)
+    written = '[[fault]]\nat = 1\nkind = "bump-clock"\ntarget = "any"\nby = 1'
+    with pytest.raises(MalformedSchedule, match="3: kind: bump-clock: the kernel refuses"):
+        toml_schedule.read(written, THREE, catalogue)
+    assert len(tried) == 1

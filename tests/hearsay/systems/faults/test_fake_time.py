@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.errors import BadInput
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import SECOND, Nanos
 from hearsay.systems.faults import fake_time
@@ -29,10 +28,7 @@ for _ in sys.stdin:
 
 @pytest.fixture
 def library() -> Path:
-    try:
-        return find_library()
-    except BadInput as absent:
-        pytest.skip(str(absent))
+    return find_library() or pytest.skip("libfaketime is not installed")
 
 
 class Program:
@@ -134,5 +130,4 @@ async def test_strobing_goes_on_as_before_when_another_strobing_ends(
 def test_without_the_library_it_is_said_how_to_get_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(fake_time.VARIABLE, raising=False)
     monkeypatch.setattr(fake_time, "PLACES", ("/nowhere",))
-    with pytest.raises(BadInput, match="apt install libfaketime"):
-        find_library()
+    assert find_library() is None
