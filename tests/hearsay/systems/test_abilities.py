@@ -175,7 +175,7 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     assert not tried
     with pytest.raises(ImpossiblePlan, match=r"skew: the kernel refuses \(ask"):
         catalogue.variants("skew", THREE)
-    written = '[[fault]]\nat = 1\nkind = "bump-clock"\ntarget = "any"\nby = 1'
+    written = '[[fault]]\nat = 1\nkind = "bump-clock"\ntarget = "any"\noffset = "1 s"'
     with pytest.raises(MalformedSchedule, match="3: kind: bump-clock: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
