@@ -182,6 +182,7 @@ def _system(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
+        faults=[step.fault for step in schedule.steps],
         libfaketime=find_library() if needs_library("clock", ClockFault) else None,
         recorder=build_library(run.nodes / "syncs") if records else None,
     )

@@ -1,7 +1,7 @@
 """Start a user's program, with a guard that kills whatever the program leaves running.
 
     python -m hearsay.systems.launcher --listens 127.0.0.1:PORT --directory D \\
-        --parent PID --command JSON [--user NAME]
+        --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX]
 
 This process itself becomes the program (``exec``), so that its process ID is the program's.  The
 guard is a process outside the program's tree.  The guard reports on stdout when the port accepts
@@ -27,6 +27,7 @@ from typing import Final
 from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
 from hearsay.system_under_test.processes.owner import as_user, read_as_owner
+from hearsay.systems.supervisor.hand_over import submit
 
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
@@ -52,6 +53,8 @@ def main() -> None:
     parser.add_argument("--command", required=True)
     parser.add_argument("--environment", default="{}")
     parser.add_argument("--user")
+    parser.add_argument("--supervisor", type=int)
+    parser.add_argument("--filter", type=bytes.fromhex)
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
     command: list[str] = json.loads(options.command)
@@ -68,6 +71,8 @@ def main() -> None:
         if options.user is not None:
             _become(options.user, environment)
             die_with_parent(options.parent)  # Changing the user clears the parent-death signal.
+        if options.supervisor is not None:
+            submit(options.supervisor, options.filter)
         # The command is the user's own.
         os.execvpe(command[0], command, {**os.environ, **environment})  # noqa: S606
     except Exception as error:  # noqa: BLE001  Whatever it is, the program has not even begun.

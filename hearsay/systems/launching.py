@@ -15,10 +15,14 @@ from hearsay.system_under_test.processes.owner import seeing_files_as
 from hearsay.systems import launcher
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.interface.node import Node
+from hearsay.systems.supervisor.supervisor import Supervisor
 
 
 def process_of(
-    node: Node, environment: Mapping[str, str], on_death: Callable[[Death], None]
+    node: Node,
+    environment: Mapping[str, str],
+    on_death: Callable[[Death], None],
+    supervisor: Supervisor | None = None,
 ) -> ChildProcess:
     """Return the process of ``node``; each start needs the argument ``--command`` in addition."""
     options = {
@@ -27,8 +31,13 @@ def process_of(
         "environment": json.dumps(environment),
         **({} if node.user is None else {"user": node.user}),
     }
+    inherited = []
+    if supervisor is not None:
+        options |= {"supervisor": str(supervisor.channel), "filter": supervisor.filter.hex()}
+        inherited.append(supervisor.channel)
     arguments = [word for name, value in options.items() for word in (f"--{name}", value)]
-    return ChildProcess(node.name, launcher.__name__, arguments, node.directory / OUTPUT, on_death)
+    log = node.directory / OUTPUT
+    return ChildProcess(node.name, launcher.__name__, arguments, log, on_death, inherited=inherited)
 
 
 def require_launched(node: str, lines: Sequence[str]) -> None:

@@ -17,6 +17,7 @@ from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import UnsupportedFault
+from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.conditions import Condition
@@ -79,6 +80,7 @@ class SystemRunner(Proxied, Machines, Operator):
         *,
         contact: Contact = Contact.PINNED,
         workload: str = "",
+        faults: Collection[Fault] = (),
         recorder: Path | None = None,
         libfaketime: Path | None = None,
     ) -> None:
@@ -91,6 +93,7 @@ class SystemRunner(Proxied, Machines, Operator):
             rng: Makes the random choices of link delays and file damage.
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
+            faults: Those that may be injected. Some need means that are set up before nodes start.
             recorder: The path of the preloaded library that records syncs and simulates full disks;
                 ``None`` if no planned fault needs it.
             libfaketime: The path of that library; ``None`` if no planned fault needs it.
@@ -122,6 +125,8 @@ class SystemRunner(Proxied, Machines, Operator):
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
         self._members = {}
+        self._faults = faults
+        self._supervisors = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
@@ -183,6 +188,8 @@ class SystemRunner(Proxied, Machines, Operator):
         try:
             await all_of(member.terminate() for member in self._members.values())
         finally:
+            for supervisor in self._supervisors.values():
+                supervisor.close()
             await self.guarded.close()
             self._logging.close()
             self._proxies.close()
@@ -550,7 +557,7 @@ class SystemRunner(Proxied, Machines, Operator):
             if node.user is not None:
                 hand_over(node.directory, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
-            process = process_of(node, self._environment(node), self._died)
+            process = process_of(node, self._environment(node), self._died, self._supervise(node))
             self._members[name] = Member(self.guarded, node, process, command)
         else:
             host, port = await self.guarded.address(node)

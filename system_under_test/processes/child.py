@@ -55,8 +55,11 @@ class ChildProcess:
         arguments: Sequence[str],
         log: Path,
         on_death: Callable[[Death], None],
+        *,
+        inherited: Sequence[int] = (),
     ) -> None:
-        """Prepare the process without starting it."""
+        """Prepare the process without starting it; it will get the descriptors ``inherited``."""
+        self._inherited = inherited
         self.name: Final = name
         self._command = (sys.executable, "-P", "-m", module, *arguments)
         self._log = log
@@ -111,6 +114,7 @@ class ChildProcess:
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,
+                pass_fds=self._inherited,
                 start_new_session=True,
                 env={
                     "GRPC_VERBOSITY": "ERROR",

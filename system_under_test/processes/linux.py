@@ -18,7 +18,7 @@ _MFD_CLOEXEC: Final = 1
 
 def memfd_create(name: str) -> int:
     """Create an empty file in memory, and return its descriptor; raise ``OSError`` on failure."""
-    return _call("memfd_create", os.fsencode(name), _MFD_CLOEXEC)
+    return call_libc("memfd_create", os.fsencode(name), _MFD_CLOEXEC)
 
 
 def pidfd_open(pid: int) -> int:
@@ -27,15 +27,16 @@ def pidfd_open(pid: int) -> int:
     Raises:
         OSError: There is no such process (``ProcessLookupError``), or Linux is older than 5.3.
     """
-    return _call("syscall", _PIDFD_OPEN, pid, 0)
+    return call_libc("syscall", _PIDFD_OPEN, pid, 0)
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to the process of ``pidfd``; raise ``ProcessLookupError`` if it has ended."""
-    _call("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+    call_libc("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
 
 
-def _call(function: str, *arguments: int | bytes) -> int:
+def call_libc(function: str, *arguments: int | bytes) -> int:
+    """Call a function of the C library; raise ``OSError`` if it returns a negative number."""
     words = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
     answer: int = ctypes.CDLL(None, use_errno=True)[function](*words)
     if answer < 0:

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Collection
+from functools import partial
+from types import UnionType
+
+from hearsay.nemesis.fault import Fault
 from hearsay.system_under_test.control import (
     Evidence,
     Moment,
@@ -17,8 +23,11 @@ from hearsay.system_under_test.names import NodeId
 from hearsay.systems.faults.clocks import FakeClocks
 from hearsay.systems.faults.damage import Damaged
 from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Damage, overrides
 from hearsay.systems.member import Member
+from hearsay.systems.supervisor.handler import Handler
+from hearsay.systems.supervisor.supervisor import Supervisor
 
 
 class Machines(Damaged):
@@ -31,9 +40,30 @@ class Machines(Damaged):
     guarded: GuardedSystem
     _members: dict[NodeId, Member]
     _clocks: FakeClocks
+    _faults: Collection[Fault]
+    _supervisors: dict[NodeId, Supervisor]
 
     def _injects(self, group: str) -> bool:
         return group in self.guarded.system.failpoints
+
+    def _planned_faults(self, group: str, kinds: type | UnionType) -> list[Fault]:
+        """Return the run's faults of these ``kinds``, unless the failpoints ``group`` do them."""
+        if self._injects(group):
+            return []
+        return [fault for fault in self._faults if isinstance(fault, kinds)]
+
+    def _handlers(self, node: Node) -> list[Handler]:
+        """Make the handlers that the run's faults need, in the order crash, disk, power, clock."""
+        del node
+        return []
+
+    def _supervise(self, node: Node) -> Supervisor | None:
+        """Start the supervisor of ``node``, if a fault of the run needs one."""
+        if not (handlers := self._handlers(node)):
+            return None
+        fail = partial(asyncio.get_running_loop().call_soon_threadsafe, _raise)
+        self._supervisors[NodeId(node.name)] = supervisor = Supervisor(node.name, handlers, fail)
+        return supervisor
 
     # --- clocks ----------------------------------------------------------------
 
@@ -116,3 +146,8 @@ class Machines(Damaged):
                 return Evidence(why, effect=False)
         await self.kill(node)
         return await self.guarded.damage(at, how)
+
+
+def _raise(error: Exception) -> None:
+    """Raise ``error`` in the event loop, which ends the run as Hearsay's own trouble."""
+    raise error

@@ -1,0 +1,1 @@
+"""Intercept the system calls of any program, without privileges (seccomp user notification)."""

@@ -1,0 +1,70 @@
+"""Compile the calls to be trapped into a seccomp filter, a program in classic BPF."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.systems.supervisor.numbers import ARCHITECTURES, Architecture
+
+_LOAD, _IF_EQUAL, _IF_ANY_BIT, _AND, _RETURN = 0x20, 0x15, 0x45, 0x54, 0x06
+_NUMBER_AT, _ARCHITECTURE_AT, _ARGUMENTS_AT = 0, 4, 16
+"""Offsets in ``struct seccomp_data``."""
+_NOTIFY: Final = 0x7FC00000
+_ALLOW: Final = 0x7FFF0000
+_X32: Final = 0x40000000
+"""The two highest bits of the number of a call that an x32 program makes."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trap:
+    """The system call ``name``; given ``bits``, only if argument no. ``argument`` has one of them.
+
+    Only the lower 32 bits of an argument can be tested.
+    """
+
+    name: str
+    argument: int = 0
+    bits: int = 0
+
+    def __post_init__(self) -> None:
+        assert self.name in ARCHITECTURES["x86_64"].numbers, f"no number is known for {self.name}"
+
+    def catches(self, arguments: Sequence[int]) -> bool:
+        return not self.bits or bool(arguments[self.argument] & self.bits)
+
+
+def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
+    """Return a filter that reports ``traps`` to the supervisor, and allows all other calls.
+
+    It also reports every call of a 32-bit program: those have other numbers, and would otherwise
+    escape in silence.
+    """
+    notify, allow = _instruction(_RETURN, _NOTIFY), _instruction(_RETURN, _ALLOW)
+    number = _instruction(_LOAD, _NUMBER_AT)
+    program = [
+        _instruction(_LOAD, _ARCHITECTURE_AT),
+        _instruction(_IF_EQUAL, architecture.audit, yes=1),
+        notify,
+        number,
+        _instruction(_AND, 0xC0000000),
+        _instruction(_IF_EQUAL, _X32, no=1),
+        notify,
+    ]
+    for trap in dict.fromkeys(traps):
+        if trap.name not in architecture.numbers:
+            continue
+        then = [notify]
+        if trap.bits:
+            argument = _instruction(_LOAD, _ARGUMENTS_AT + 8 * trap.argument)
+            then = [argument, _instruction(_IF_ANY_BIT, trap.bits, no=1), notify]
+        is_it = _instruction(_IF_EQUAL, architecture.numbers[trap.name], no=len(then))
+        program += [number, is_it, *then]
+    return b"".join((*program, allow))
+
+
+def _instruction(code: int, constant: int, *, yes: int = 0, no: int = 0) -> bytes:
+    """Encode one instruction; a test skips ``yes`` or ``no`` instructions after it."""
+    return struct.pack("=HBBI", code, yes, no, constant)

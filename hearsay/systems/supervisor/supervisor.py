@@ -1,0 +1,169 @@
+"""Show the trapped system calls of one node to the handlers of faults."""
+
+from __future__ import annotations
+
+import math
+import os
+import select
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from hearsay.system_under_test.processes.errors import OutOfControl
+from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.filter import Trap, compile_filter
+from hearsay.systems.supervisor.hand_over import KILLABLE
+from hearsay.systems.supervisor.handler import Answer, Handler, Hold
+from hearsay.systems.supervisor.listener import FOREIGN, Listener
+from hearsay.systems.supervisor.numbers import native
+from hearsay.wall_clock import RunClock
+
+_RELEASE: Final = b"release"
+_CLOSE: Final = b"close"
+_MESSAGE_MAX: Final = 32
+
+
+class _Held(NamedTuple):
+    """A call that goes on to handler no. ``turn`` when the supervisor's clock shows ``due`` ns."""
+
+    due: float
+    listener: Listener
+    cookie: int
+    call: Call
+    turn: int
+
+
+class Supervisor:
+    """A thread that serves all processes of one node, over all its lives.
+
+    It must belong to an ancestor of the node, since Yama lets only those read a process's memory.
+
+    Attributes:
+        filter: What the node's launcher passes to ``hand_over.submit``.
+    """
+
+    def __init__(
+        self, node: str, handlers: Sequence[Handler], on_failure: Callable[[Exception], object]
+    ) -> None:
+        """Start the thread; it shows each call to the ``handlers`` that trap it, in their order.
+
+        If one of them fails, the thread calls ``on_failure``, once. From then on it lets all calls
+        through, so that the node neither hangs nor sees errors.
+        """
+        self._node = node
+        self._on_failure = on_failure
+        self._has_failed = False
+        self._clock = RunClock()
+        self._chains: dict[str, list[tuple[Handler, list[Trap]]]] = {}
+        traps = [(handler, tuple(handler.traps)) for handler in handlers]
+        for handler, its in traps:
+            for name in dict.fromkeys(trap.name for trap in its):
+                named = [trap for trap in its if trap.name == name]
+                self._chains.setdefault(name, []).append((handler, named))
+        self.filter: Final = compile_filter((trap for _, its in traps for trap in its), native())
+        self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._listeners: dict[int, Listener] = {}
+        self._held: list[_Held] = []
+        self._poll = select.poll()
+        self._poll.register(self._inbox, select.POLLIN)
+        self._thread = threading.Thread(target=self._run, name=f"supervisor {node}", daemon=True)
+        self._thread.start()
+
+    @property
+    def channel(self) -> int:
+        """The descriptor that the node's launcher inherits and passes to ``hand_over.submit``."""
+        return self._channel.fileno()
+
+    def release(self) -> None:
+        """Pass on all calls that are being held."""
+        with suppress(OSError):  # The thread has ended.
+            self._channel.send(_RELEASE)
+
+    def close(self) -> None:
+        """End the thread. End the node first: from now on its trapped calls fail with ENOSYS."""
+        with suppress(OSError):
+            self._channel.send(_CLOSE)
+        self._thread.join()
+        self._channel.close()
+
+    def _run(self) -> None:
+        try:
+            while self._serve():
+                pass
+        except Exception as error:  # noqa: BLE001  It becomes the error of the run.
+            self._fail(error)
+        finally:
+            self._inbox.close()
+            for listener in self._listeners.values():
+                listener.close()
+
+    def _serve(self) -> bool:
+        """Wait for something to do, and do it; return ``False`` when asked to end."""
+        due = min(held.due for held in self._held) if self._held else math.inf
+        wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
+        for descriptor, events in self._poll.poll(wait_ms):
+            if (listener := self._listeners.get(descriptor)) is None:
+                if not self._read_inbox():
+                    return False
+            elif not events & select.POLLIN:  # The last process of this life has ended.
+                self._poll.unregister(descriptor)
+                self._listeners.pop(descriptor).close()
+                self._held = [held for held in self._held if held.listener is not listener]
+            elif (received := listener.receive()) is not None:
+                self._decide(listener, *received, 0)
+        if self._held:
+            self._pass_on(math.inf if self._has_failed else self._clock.now())
+        return True
+
+    def _read_inbox(self) -> bool:
+        message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX, 1)
+        if descriptors:
+            os.set_inheritable(descriptors[0], False)
+            self._listeners[descriptors[0]] = Listener(
+                descriptors[0], is_killable=message == KILLABLE
+            )
+            self._poll.register(descriptors[0], select.POLLIN)
+        elif message == _RELEASE:
+            self._pass_on(math.inf)
+        elif message != _CLOSE:
+            raise OutOfControl(f"cannot supervise {self._node}: too many files are open")
+        return message != _CLOSE
+
+    def _pass_on(self, now: float) -> None:
+        """Pass on the held calls that are due at ``now``."""
+        due = [held for held in self._held if held.due <= now]
+        self._held = [held for held in self._held if held.due > now]
+        for _, listener, cookie, call, turn in due:
+            if listener.waits(cookie):
+                self._decide(listener, cookie, call, turn)
+
+    def _decide(self, listener: Listener, cookie: int, call: Call, first: int) -> None:
+        """Show a call to its handlers, from no. ``first`` on, until one answers or holds it."""
+        answer: Answer | None = None
+        chain = () if self._has_failed else self._chains.get(call.name, ())
+        if call.name == FOREIGN:
+            why = "it runs a 32-bit program; use a 64-bit build"
+            self._fail(OutOfControl(f"cannot supervise {self._node}: {why}"))
+        try:
+            for turn, (handler, traps) in enumerate(chain[first:], first + 1):
+                if any(trap.catches(call.arguments) for trap in traps):
+                    decision = handler.handle(call)
+                    if isinstance(decision, Hold):
+                        due = self._clock.now() + decision.seconds * 1e9
+                        self._held.append(_Held(due, listener, cookie, call, turn))
+                        return
+                    if (answer := decision) is not None:
+                        break
+        except OSError as error:
+            if listener.waits(cookie):
+                self._fail(OutOfControl(f"cannot supervise {call.name} of {self._node}: {error}"))
+        except Exception as error:  # noqa: BLE001  It becomes the error of the run.
+            self._fail(error)
+        listener.answer(cookie, call, answer)
+
+    def _fail(self, error: Exception) -> None:
+        if not self._has_failed:
+            self._has_failed = True
+            self._on_failure(error)
