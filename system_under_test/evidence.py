@@ -1,6 +1,7 @@
 """Describe what happened on links, and whether a condition affected any traffic.
 
-Proxies count bytes and connections (see ``LinkCounts``); the simulated network counts messages.
+Proxies count bytes and connections, and the switch packets and connections (see ``LinkCounts``);
+the simulated network counts messages.
 """
 
 from __future__ import annotations
@@ -26,7 +27,11 @@ from hearsay.system_under_test.conditions import (
 from hearsay.system_under_test.control import UNMET, Evidence
 
 _SAID: Final = (
-    # The counters of proxies:
+    # The counters of the switch and of proxies:
+    ("packets_dropped", "dropped", "packet"),
+    ("packets_delayed", "delayed", "packet"),
+    ("packets_repeated", "repeated", "packet"),
+    ("datagrams_refused", "refused", "datagram"),
     ("bytes_dropped", "dropped", "byte"),
     ("connections_unheard", "ignored", "connection"),
     ("bytes_delayed", "delayed", "byte"),
@@ -88,13 +93,16 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
     """Return the names of the counters that grow when ``condition`` affects traffic."""
     match condition:
         case Cut() | Flapping():
-            return "bytes_dropped", "connections_unheard", "dropped"
+            return "bytes_dropped", "connections_unheard", "packets_dropped", "dropped"
         case Refusing() | Crowded():
-            return "connections_refused", "connections_broken", "refused", "broken"
+            return (
+                *("connections_refused", "connections_broken", "datagrams_refused"),
+                *("refused", "broken"),
+            )
         case Slow():
-            return "bytes_delayed", "slowed"
+            return "bytes_delayed", "packets_delayed", "slowed"
         case Throttled():
-            return "bytes_delayed", "narrowed", "dropped"
+            return "bytes_delayed", "packets_delayed", "narrowed", "dropped"
         case HalfOpen():
             return "connections_deserted", "dropped", "broken"
         case SlowClose():
@@ -102,6 +110,7 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
         case Lossy():
             return (
                 *("requests_dropped", "requests_repeated", "requests_delayed"),
+                *("packets_dropped", "packets_repeated", "packets_delayed"),
                 *("replies_dropped", "replies_delayed", "dropped", "repeated", "straggled"),
             )
         case RpcFault(how=RpcFaultKind.DROP_REPLY):

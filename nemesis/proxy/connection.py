@@ -22,8 +22,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import TypeAlias
 
+from hearsay.nemesis.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.endpoint import Endpoint
-from hearsay.nemesis.proxy.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.http2 import RelayError
 from hearsay.nemesis.proxy.lines import LineRelay
 from hearsay.nemesis.proxy.relay import ConnectionRelay

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 import socket
-from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Final, Self, TypeAlias, assert_never
+from typing import Final, TypeAlias, assert_never
 
-from hearsay.histories.quantities import format_count
 from hearsay.nemesis.errors import UnknownNode
+from hearsay.nemesis.gate import Gate
+from hearsay.nemesis.layer import LinkLayer
 from hearsay.nemesis.proxy.connection import Address
-from hearsay.nemesis.proxy.gate import Gate, LinkCounts
 from hearsay.nemesis.proxy.listener import Listener
 from hearsay.nemesis.proxy.messages import Multiplexed
 from hearsay.nemesis.proxy.tcp import Proxy
@@ -30,12 +28,7 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link
-from hearsay.system_under_test.evidence import evidence_of, summary
-
-CUT: Final = Cut()
-UNDER_WAY_S: Final = 0.5
-"""A paused node's earlier messages may still arrive for this many seconds after the pause."""
+from hearsay.system_under_test.control import CLIENTS, Link
 
 MAIN: Final = ""
 """The default name of a node's port ("service"), for nodes that listen on only one."""
@@ -44,20 +37,7 @@ Opener: TypeAlias = Callable[[socket.socket], str | None]
 """A function that returns which node opened an accepted socket, or ``None`` if unknown."""
 
 
-@dataclass(slots=True, kw_only=True, eq=False)
-class _Imposed:
-    """An active condition, and the counters of its links at the time it was imposed."""
-
-    links: frozenset[Link]
-    condition: Condition
-    before: dict[Link, LinkCounts]
-    timer: asyncio.TimerHandle | None = None
-    """The timer for the next period of a flapping link, in which it is cut or restored."""
-    cuts: bool = False
-    """True while flapping links are in a period in which they are cut."""
-
-
-class ProxyLayer:
+class ProxyLayer(LinkLayer):
     """All proxies of a cluster.  Systems use it to implement ``Partitionable``.
 
     Each node has one proxy for each of its callers: every other node, and the clients together. A
@@ -69,11 +49,9 @@ class ProxyLayer:
     If nodes exchange addresses, each service needs an address that is the same for all callers
     (``shared_address``). The layer then finds out who is connecting, and uses that caller's proxy.
 
-    Every change takes effect before its method returns, and no method suspends.  After a ``Cut`` no
-    byte is passed on, whether it was buffered here or arrives later.  The receiver may still read
-    what the operating system accepted before the cut: the content of its receive buffer and, if
-    that is full, one more segment (64 KiB at most). The layer belongs to the event loop that runs
-    when it is made.
+    After a ``Cut`` no byte is passed on, whether it was buffered here or arrives later.  The
+    receiver may still read what the operating system accepted before the cut: the content of its
+    receive buffer and, if that is full, one more segment (64 KiB at most).
     """
 
     def __init__(
@@ -104,15 +82,7 @@ class ProxyLayer:
             ProxyUnavailable: The operating system has run out of ports or sockets.
         """
         self._nodes = tuple(nodes)
-        sources = (*self._nodes, CLIENTS)
-        self._gates = {
-            link: Gate(link, rng)
-            for link in (Link(a, b) for a in sources for b in sources)
-            if link.source != link.target
-        }
-        self._imposed: list[_Imposed] = []
-        self._paused_at: dict[str, float] = {}
-        self._healed = self._snapshots(self._gates)
+        super().__init__((*self._nodes, CLIENTS), rng)
         self._proxies: dict[tuple[Link, str], Proxy] = {}
         self._shared: dict[tuple[str, str], Listener] = {}
         self._opener = opener
@@ -130,12 +100,6 @@ class ProxyLayer:
         except BaseException:  # After any error: no listener may outlive a failed start.
             self.close()
             raise
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
 
     def _share(self, node: str, service: str, rng: random.Random) -> None:
         """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
@@ -169,107 +133,21 @@ class ProxyLayer:
         for proxy in self._toward(node, service):
             proxy.retarget(host, port)
 
-    def counts(self, link: Link) -> LinkCounts:
-        """Return what happened on ``link`` since the layer was made."""
-        return self._gate(link).snapshot
-
-    @property
-    def carries_peers(self) -> bool:
-        """Return whether any node has ever opened a connection to another one."""
-        return any(
-            gate.counts.connections_opened for link, gate in self._gates.items() if _joins(link)
-        )
-
-    def expect_silence(self, node: str) -> None:
-        """Record that ``node`` was just paused, so that it should send nothing from now on."""
-        self._paused_at[node] = asyncio.get_running_loop().time()
-
-    def was_silent(self, node: str) -> bool | None:
-        """Return whether ``node`` has sent nothing since ``expect_silence``.
-
-        Messages that were already under way at that time do not count.  Return ``None`` if
-        ``expect_silence`` was not called.
-        """
-        if (paused_at := self._paused_at.pop(node, None)) is None:
-            return None
-        heard_at = max(gate.heard_at for link, gate in self._gates.items() if link.source == node)
-        return heard_at <= paused_at + UNDER_WAY_S
-
     @property
     def connections(self) -> int:
         return sum(proxy.connections for proxy in self._proxies.values())
 
-    async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        """Impose ``condition`` on ``links``, in addition to the conditions already active there.
+    def _reset(self, gates: Sequence[Gate]) -> int:
+        return sum(proxy.reset() for proxy in self._carrying(gates))
+
+    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
+        """Make ``condition`` take effect.
 
         A ``Cut`` is silent: connections are still accepted. While the link from caller to server is
         cut, the proxy does not connect to the server; while the link back is cut, it discards the
         server's data. A condition that drops or delays single RPCs first breaks all connections
         that are not yet being parsed, because parsing must start at a connection's first byte.
         """
-        gates = [self._gate(link) for link in sorted(frozenset(links))]
-        imposed = _Imposed(
-            links=frozenset(links), condition=condition, before=self._snapshots(links)
-        )
-        self._imposed.append(imposed)
-        if isinstance(condition, Flapping):
-            self._flap(imposed, condition, 0)
-        else:
-            self._begin(gates, condition)
-
-    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        """Undo one ``impose`` with the same ``links`` and ``condition``; other conditions stay.
-
-        Delayed data is delivered now. A connection is reset if it lost data, or if it was opened or
-        closed at one end during a cut; other connections stay open.
-
-        Return what happened on the links while the condition was active, and whether it affected
-        any traffic.
-        """
-        wanted = frozenset(links)
-        for imposed in self._imposed:
-            if imposed.links == wanted and imposed.condition == condition:
-                break
-        else:
-            return Evidence("nothing to undo: the fault was not active", effect=False)
-        self._imposed.remove(imposed)
-        if isinstance(condition, Flapping):
-            self._stop_flapping(imposed)
-        else:
-            self._end([self._gate(link) for link in sorted(wanted)], condition)
-        after = self._snapshots(wanted)
-        since = [after[link] - imposed.before[link] for link in sorted(wanted)]
-        return evidence_of(condition, [asdict(counts) for counts in since])
-
-    async def reset(self, links: Collection[Link]) -> Evidence:
-        """Reset all connections that use any of ``links``, so that both sides notice at once.
-
-        Return an ``Evidence`` that says how many connections were broken.
-        """
-        carrying = self._carrying(self._gate(link) for link in links)
-        broken = sum(proxy.reset() for proxy in carrying)
-        return Evidence(f"broke {format_count(broken, 'connection')}", broken > 0)
-
-    async def heal(self) -> str:
-        """Lift all conditions, as ``lift`` does.
-
-        Return a summary of what happened on all links since the last ``heal``.
-        """
-        proxies = tuple(self._proxies.values())
-        for imposed in self._imposed:
-            self._stop_flapping(imposed)
-        self._imposed.clear()
-        self._accept_shared()
-        for proxy in proxies:
-            proxy.swallow_pending()
-        for gate in self._gates.values():
-            gate.clear()
-        for proxy in proxies:
-            proxy.mend()
-        before, self._healed = self._healed, self._snapshots(self._gates)
-        return summary([asdict(self._healed[link] - before[link]) for link in before])
-
-    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
         for gate in gates:
             gate.impose(condition)
         carrying = self._carrying(gates)
@@ -298,6 +176,11 @@ class ProxyLayer:
                 assert_never(condition)
 
     def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
+        """Lift ``condition``, and deliver delayed data now.
+
+        A connection is reset if it lost data, or if it was opened or closed at one end during a
+        cut; other connections stay open.
+        """
         carrying = self._carrying(gates)
         self._accept_shared()
         for proxy in carrying:
@@ -316,40 +199,13 @@ class ProxyLayer:
         for listener in self._shared.values():
             listener.accept()
 
-    def _flap(self, imposed: _Imposed, flapping: Flapping, period: int) -> None:
-        """Cut or restore flapping links as the given period requires; schedule the next period."""
-        if (cuts := flapping.cuts_in(period)) != imposed.cuts:
-            imposed.cuts = cuts
-            gates = [self._gate(link) for link in sorted(imposed.links)]
-            (self._begin if cuts else self._end)(gates, CUT)
-        imposed.timer = asyncio.get_running_loop().call_later(
-            flapping.period_ns / 1e9, self._flap, imposed, flapping, period + 1
-        )
-
-    def _stop_flapping(self, imposed: _Imposed) -> None:
-        if imposed.timer is not None:
-            imposed.timer.cancel()
-        if imposed.cuts:
-            self._end([self._gate(link) for link in sorted(imposed.links)], CUT)
-
     def close(self) -> None:
         """Break all connections and stop listening.  Repeating it is harmless."""
-        for imposed in self._imposed:
-            if imposed.timer is not None:
-                imposed.timer.cancel()
+        super().close()
         for listener in self._shared.values():
             listener.close()
         for proxy in self._proxies.values():
             proxy.close()
-
-    def _snapshots(self, links: Iterable[Link]) -> dict[Link, LinkCounts]:
-        return {link: self._gate(link).snapshot for link in links}
-
-    def _gate(self, link: Link) -> Gate:
-        try:
-            return self._gates[link]
-        except KeyError:
-            raise UnknownNode(f"there is no link from {link.source} to {link.target}") from None
 
     def _proxy(self, link: Link, service: str | None) -> Proxy:
         for (known, its_service), proxy in self._proxies.items():
@@ -373,8 +229,3 @@ class ProxyLayer:
             for proxy in self._proxies.values()
             if id(proxy.forward) in wanted or id(proxy.backward) in wanted
         ]
-
-
-def _joins(link: Link) -> bool:
-    """Return whether ``link`` is between two nodes."""
-    return CLIENTS not in {link.source, link.target}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from hearsay.nemesis.proxy.gate import Gate
+from hearsay.nemesis.gate import Gate
 from hearsay.system_under_test.conditions import fate_of_request
 
 

@@ -29,7 +29,7 @@ from hyperframe.frame import (
     WindowUpdateFrame,
 )
 
-from hearsay.nemesis.proxy.gate import Gate
+from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.proxy.http2 import (
     HEADER_BYTES,
     PREFACE,

@@ -5,9 +5,9 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 
+from hearsay.nemesis.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.connection import Address, Connection
 from hearsay.nemesis.proxy.endpoint import refuse
-from hearsay.nemesis.proxy.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.lines import LineRelay
 from hearsay.nemesis.proxy.listener import Listener
 from hearsay.nemesis.proxy.messages import Multiplexed

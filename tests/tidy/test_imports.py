@@ -82,7 +82,10 @@ PURE = (
     *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, SHARED),
     *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.seeds"),
 )
-IMPURE = (f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{NEMESIS}.proxy", RUNTIME, PROCESSES)
+IMPURE = (
+    *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", RUNTIME, PROCESSES),
+    *(f"{NEMESIS}.layer", f"{NEMESIS}.proxy", f"{NEMESIS}.switch.control"),
+)
 # These otherwise pure modules may import modules by name, or read a file that the caller names.
 SHELL_LIBRARY = {f"{HISTORIES}.errors": {"pathlib"}, f"{WORKLOADS}.catalogue": {"importlib"}}
 

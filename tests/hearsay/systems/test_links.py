@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.nemesis import layer
 from hearsay.nemesis.errors import CannotBite
-from hearsay.nemesis.proxy import control
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import CLIENTS, Link
@@ -52,7 +52,7 @@ async def test_a_connection_that_nobody_answers_proves_a_cut(cluster: Cluster) -
 async def test_paused_node_that_goes_on_talking_was_not_silent(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(control, "UNDER_WAY_S", 0.0)
+    monkeypatch.setattr(layer, "UNDER_WAY_S", 0.0)
     near, far = await cluster.connect("a", "b")
     near.send(b"before")
     await far.hears(b"before")

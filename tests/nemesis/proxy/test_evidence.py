@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 import pytest
 
-from hearsay.nemesis.proxy.gate import LinkCounts
+from hearsay.nemesis.gate import LinkCounts
 from hearsay.system_under_test.conditions import (
     Condition,
     Crowded,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from hearsay.nemesis.proxy.gate import Gate
+from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.proxy.lines import LineRelay
 from hearsay.system_under_test.conditions import Lossy
 from hearsay.system_under_test.control import Link
@@ -54,7 +54,7 @@ def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
     lines.receive(True, b"late\n", 0.0)
     due = lines.next_due()
     assert due is not None
-    gate.clear()
+    gate.lift(Lossy(straggling=1.0))
     lines.receive(True, b"next\n", 0.0)
     lines.let_go(due / 2)
     assert lines.to_server == b"next\n"

@@ -22,7 +22,7 @@ from hyperframe.frame import (
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.nemesis.proxy.gate import Gate
+from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
 from hearsay.nemesis.proxy.relay import ConnectionRelay
 from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind

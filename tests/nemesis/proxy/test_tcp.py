@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.nemesis.errors import UnknownNode
+from hearsay.nemesis.gate import BUFFER_MAX, READ_MAX, LinkCounts
 from hearsay.nemesis.proxy.control import MAIN, ProxyLayer
-from hearsay.nemesis.proxy.gate import BUFFER_MAX, READ_MAX, LinkCounts
 from hearsay.system_under_test.conditions import Cut, Slow
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.names import Nanos

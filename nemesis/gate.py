@@ -52,6 +52,10 @@ class LinkCounts:
         replies_dropped: Replies lost to a fault on this link. For the link from A to B, these are
             B's replies to A under ``DROP_REPLY``, and A's replies to B under ``Lossy``.
         replies_delayed: Replies sent by the link's source that a fault delayed.
+        packets_sent: Packets that the link's source handed to the switch. Proxies count no packets,
+            and the switch counts no bytes, requests or replies.
+        packets_dropped, packets_delayed, packets_repeated: Those that a fault dropped, and so on.
+        datagrams_refused: UDP datagrams that the switch answered with "port unreachable".
     """
 
     bytes_passed: int = 0
@@ -70,6 +74,11 @@ class LinkCounts:
     requests_failed: int = 0
     replies_dropped: int = 0
     replies_delayed: int = 0
+    packets_sent: int = 0
+    packets_dropped: int = 0
+    packets_delayed: int = 0
+    packets_repeated: int = 0
+    datagrams_refused: int = 0
 
     def __sub__(self, other: LinkCounts) -> LinkCounts:
         return LinkCounts(
@@ -78,7 +87,7 @@ class LinkCounts:
 
 
 class Gate:
-    """The state of one link, shared by the two proxies whose connections use it.
+    """The state of one link, for the switch or for the two proxies whose connections use it.
 
     The link from A to B carries the requests on connections that A opened, and the replies on
     connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
@@ -89,12 +98,11 @@ class Gate:
     """
 
     __slots__ = (
-        "_bytes_per_s",
         "_conditions",
         "_free_at",
         "_slow",
-        "_slow_close_s",
         "buffer_max",
+        "bytes_per_s",
         "calls",
         "connections_max",
         "counts",
@@ -105,6 +113,7 @@ class Gate:
         "is_plain",
         "link",
         "piece_max",
+        "slow_close_s",
     )
 
     def __init__(self, link: Link, rng: random.Random) -> None:
@@ -128,15 +137,11 @@ class Gate:
         self._set()
         return True
 
-    def clear(self) -> None:
-        self._conditions.clear()
-        self._set()
-
     def _set(self) -> None:
         self.cut = self.half_open = False
         self._slow: tuple[Slow, ...] = ()
-        self._slow_close_s = 0.0
-        self._bytes_per_s = 0
+        self.slow_close_s = 0.0
+        self.bytes_per_s = 0
         self.connections_max: int | None = None
         self.calls: tuple[Lossy | RpcFault, ...] = ()
         refused = False
@@ -151,38 +156,38 @@ class Gate:
                 case Slow():
                     self._slow += (condition,)
                 case Throttled(bytes_per_s=rate):
-                    self._bytes_per_s = min(self._bytes_per_s or rate, rate)
+                    self.bytes_per_s = min(self.bytes_per_s or rate, rate)
                 case HalfOpen():
                     self.half_open = True
                 case SlowClose(latency_ns=latency_ns):
-                    self._slow_close_s += latency_ns / 1e9
+                    self.slow_close_s += latency_ns / 1e9
                 case Lossy() | RpcFault():
                     self.calls += (condition,)
                 case Flapping():
-                    pass  # ``ProxyLayer`` imposes and lifts a ``Cut`` in turns.
+                    pass  # ``LinkLayer`` imposes and lifts a ``Cut`` in turns.
                 case _:
                     assert_never(condition)
         if refused:
             self.connections_max = 0
         self._free_at = 0.0
         self.piece_max, self.buffer_max = READ_MAX, BUFFER_MAX
-        if self._bytes_per_s:
-            self.piece_max = max(_PIECE_MIN, min(READ_MAX, self._bytes_per_s // _PIECES_PER_S))
-            self.buffer_max = max(_PIECE_MIN, min(BUFFER_MAX, self._bytes_per_s))
-        self.is_plain = not (self.cut or self._slow or self._bytes_per_s)
+        if self.bytes_per_s:
+            self.piece_max = max(_PIECE_MIN, min(READ_MAX, self.bytes_per_s // _PIECES_PER_S))
+            self.buffer_max = max(_PIECE_MIN, min(BUFFER_MAX, self.bytes_per_s))
+        self.is_plain = not (self.cut or self._slow or self.bytes_per_s)
 
     def hold_s(self, count: int, now: float) -> float:
         """Return how many seconds to hold back ``count`` bytes that arrive now."""
         hold = sum(drawn_latency(slow, self.draw) for slow in self._slow) / 1e9
-        if self._bytes_per_s:
-            self._free_at = max(now, self._free_at) + count / self._bytes_per_s
+        if self.bytes_per_s:
+            self._free_at = max(now, self._free_at) + count / self.bytes_per_s
             hold += self._free_at - now
         return hold
 
     def hold_end_s(self, now: float) -> float:
         """Return for how many seconds to hide from the receiver that the sender has just closed."""
-        self.counts.ends_delayed += bool(self._slow_close_s)
-        return self.hold_s(0, now) + self._slow_close_s
+        self.counts.ends_delayed += bool(self.slow_close_s)
+        return self.hold_s(0, now) + self.slow_close_s
 
     @property
     def snapshot(self) -> LinkCounts:
