@@ -29,6 +29,10 @@ def fresh_seed() -> int:
     return int.from_bytes(os.urandom(4), "big")
 
 
+def monotonic_seconds() -> float:
+    return time.monotonic()
+
+
 def deadline_after(seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether ``seconds`` have passed since this call."""
     end = time.monotonic_ns() + int(seconds * 1e9)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar, assert_never
 
 from hearsay.nemesis.errors import Missed, UnsupportedFault
-from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.fault import Fault, HealAll, LosePower, kind_of
 from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import NO_SOURCES, ChainRole, Resolved
@@ -87,6 +87,9 @@ async def inject(
             hit, links = fault.aim(scene)
             did = [await fault.do(links, capable)]
             did += [Evidence(outage.lost_majority(hit.nodes, scene))] if fault.silences else []
+        case LosePower():
+            hit = outage.choose(fault, scene)
+            did = [await fault.do_at_once(hit.nodes, capable)]
         case NodeFault():
             hit, did = await _hit(fault, outage.choose(fault, scene), system)
         case HealAll():

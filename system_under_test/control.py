@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final, Protocol, runtime_checkable
+from typing import Final, Literal, Protocol, TypeAlias, runtime_checkable
 
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.machine import ClockCondition, DiskCondition, Full
@@ -233,12 +233,20 @@ class DiskFaulty(Fillable, Protocol):
         """Kill the node and delete all its data; the node notices the loss when it restarts."""
 
 
+Tearing: TypeAlias = bool | Literal["prefix", "sectors"]
+"""How much of a file's unsynced data survive a power loss.
+
+With ``False``, none; with "prefix", the first part; with "sectors", any of them; and with ``True``,
+a part of a kind that the system chooses at random.
+"""
+
+
 @runtime_checkable
 class Powered(Protocol):
     """A system whose nodes can lose power independently of each other."""
 
-    async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
-        """Kill the node and lose all data that it had not synced; return what was lost.
+    async def lose_power(self, *nodes: NodeId, torn: Tearing) -> Evidence:
+        """Kill the nodes at once and lose all data that they had not synced; return what was lost.
 
         Part of the write in progress may survive. If ``torn`` is true, a part always survives.
         """

@@ -23,7 +23,7 @@ from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import ProxyUnavailable, UnsupportedFault
-from hearsay.nemesis.fault import FillDisk, LosePower
+from hearsay.nemesis.fault import FillDisk
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.inject import check_supported
 from hearsay.nemesis.schedule import Schedule
@@ -177,7 +177,7 @@ def _system(
         is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
         return is_planned and group not in system.failpoints
 
-    records = needs_library("power", LosePower) or needs_library("disk", FillDisk)
+    records = needs_library("disk", FillDisk)
     return SystemRunner(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,

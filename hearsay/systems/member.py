@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Sequence
 from contextlib import suppress
@@ -12,6 +13,7 @@ from hearsay.mistakes import UserCodeFailed
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.faults.failpoints import Failpoints
+from hearsay.systems.faults.power.supply import PowerSupply
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
@@ -26,6 +28,7 @@ class Member:
         node: Node,
         process: ChildProcess | None = None,
         command: Sequence[str] = (),
+        supply: PowerSupply | None = None,
     ) -> None:
         """Represent ``node``; if Hearsay runs it as ``process``, ``command`` is its first one."""
         self.node = node
@@ -33,6 +36,7 @@ class Member:
         self.failpoints: Final = Failpoints(guarded, node, process)
         self._guarded = guarded
         self._command = command
+        self._supply = supply
         self._is_down = False
         self._is_paused = False
 
@@ -53,10 +57,13 @@ class Member:
         if self.process is None:
             await self._guarded.start(node)
         else:
+            await self._rest()
             async with self.failpoints.starting:
                 if node.starts:
                     now = replace(node, conditions=self.failpoints.conditions)
                     self._command = await self._guarded.command(now)
+                if self._supply is not None:
+                    await asyncio.to_thread(self._supply.wake)
                 await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
 
@@ -70,6 +77,12 @@ class Member:
             await self.process.kill()
         self._is_down = True
         self._is_paused = False
+        await self._rest()
+
+    async def _rest(self) -> None:
+        """Note the state of the dead node's files, so that changes by others can be told apart."""
+        if self._supply is not None:
+            await asyncio.to_thread(self._supply.rest)
 
     async def terminate(self) -> None:
         """Ask the node's process to exit; do nothing if Hearsay did not start it."""

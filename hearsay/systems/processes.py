@@ -127,6 +127,7 @@ class SystemRunner(Proxied, Machines, Operator):
         self._members = {}
         self._faults = faults
         self._supervisors = {}
+        self._supplies = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
@@ -167,6 +168,7 @@ class SystemRunner(Proxied, Machines, Operator):
                 files.begin()
             self._watch(self._look_at_logs)
             self._watch(self._bypasses.look)
+            self._watch(self._catch_up_with_syncs)
             if self._contact is Contact.LEADER:
                 self._watch(self._follow_leader)
         except BaseException:  # Even if cancelled: no process may outlive a failed start.
@@ -190,6 +192,8 @@ class SystemRunner(Proxied, Machines, Operator):
         finally:
             for supervisor in self._supervisors.values():
                 supervisor.close()
+            for supply in self._supplies.values():
+                supply.close()
             await self.guarded.close()
             self._logging.close()
             self._proxies.close()
@@ -558,7 +562,8 @@ class SystemRunner(Proxied, Machines, Operator):
                 hand_over(node.directory, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
             process = process_of(node, self._environment(node), self._died, self._supervise(node))
-            self._members[name] = Member(self.guarded, node, process, command)
+            supply = self._supplies.get(name)
+            self._members[name] = Member(self.guarded, node, process, command, supply)
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"

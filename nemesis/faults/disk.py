@@ -16,6 +16,7 @@ from hearsay.system_under_test.control import (
     Fillable,
     Killable,
     Powered,
+    Tearing,
     together,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -27,16 +28,18 @@ class _DiskFaultyKillable(DiskFaulty, Killable, Protocol): ...
 class LosePower(EndingFault, frozen=True, tag="lose-power"):
     """A fault that cuts the target's power: writes that were not synced are lost, or torn."""
 
-    torn: bool = False
+    torn: Tearing = False
 
     needs = (Powered, Killable)
 
     def describe(self) -> str:
-        tearing = ", tearing its last write" * self.torn
+        part = f" ({self.torn})" * isinstance(self.torn, str)
+        tearing = f", tearing its last write{part}" * bool(self.torn)
         return f"cut the power of {describe_target(self.target)}{tearing}"
 
-    async def do(self, node: NodeId, system: Powered) -> Evidence:
-        return await system.lose_power(node, torn=self.torn)
+    async def do_at_once(self, nodes: Sequence[NodeId], system: Powered) -> Evidence:
+        """Replace ``do``: a node that outlived another could still sync what that one has lost."""
+        return await system.lose_power(*nodes, torn=self.torn)
 
 
 class FlipBit(NodeFault, frozen=True, tag="flip-bit"):

@@ -3,6 +3,7 @@
 It supports reads, writes, transactions, locks and watches, and needs no Python package.
 To see stale reads, use --set reads=serializable --option clients=roaming --faults partition.
 To see locks expire while they are held, use --set lease=2 (seconds) --option hold-ms=5000.
+To see acknowledged writes get lost, use --set fsync=off --faults power.
 """
 
 import json
@@ -135,6 +136,7 @@ class Etcd(System):
     log_alarms = ("panic:", "data corruption")
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0
+    fsync: bool = True
 
     @property
     def promises(self) -> str:
@@ -149,6 +151,7 @@ class Etcd(System):
             *("--listen-client-urls", client, "--advertise-client-urls", client),
             *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", members[node.name]),
             *("--initial-cluster", ",".join(f"{name}={url}" for name, url in members.items())),
+            *([] if self.fsync else ["--unsafe-no-fsync"]),
         ]
 
     def connect(self, node: Node) -> Client:

@@ -8,6 +8,8 @@ which --consistency-model serializable reports.
 
 The setting reads=replica lets replicas execute read-only transactions.  Replicas are
 behind the primary, so their answers may be stale.
+
+With fsync=off or synchronous_commit=off, --faults power loses acknowledged commits.
 """
 
 from collections.abc import Sequence
@@ -94,6 +96,8 @@ class Postgres(System):
     workloads, default_workload, default_nodes = STEP_WORKLOADS, "append", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
+    fsync: bool = True
+    synchronous_commit: bool = True
 
     @property
     def promises(self) -> str:
@@ -114,6 +118,8 @@ class Postgres(System):
         # After a crash, sync the file system at once, and not a thousand files one by one.
         server += ["-c", "recovery_init_sync_method=syncfs"]
         server += ["-c", "deadlock_timeout=50ms"]  # Abort a deadlock before its clients time out.
+        server += ["-c", f"fsync={self.fsync}"]
+        server += ["-c", f"synchronous_commit={self.synchronous_commit}"]
         if node.name == next(iter(node.members)):
             initdb = find_program("initdb", package="postgresql")
             if not node.starts:

@@ -10,7 +10,7 @@ a master refuses writes while it has no replica, so fewer writes are lost.
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import redis
 
@@ -90,6 +90,7 @@ class RedisWithSentinel(System):
     files = ("appendonlydir/*.aof",)
     refusals = (redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
     copies: int = 0
+    appendfsync: Literal["always", "everysec", "no"] = "always"
 
     def command(self, node: Node) -> list[str]:
         server = find_program("redis-server", package="redis-server")
@@ -103,7 +104,7 @@ class RedisWithSentinel(System):
         write(
             node.directory / "redis.conf",
             f"port {node.port('redis')}",
-            *("appendonly yes", "appendfsync always", "repl-diskless-sync-delay 0"),
+            *("appendonly yes", f"appendfsync {self.appendfsync}", "repl-diskless-sync-delay 0"),
             *("repl-timeout 5", "repl-ping-replica-period 1"),
             *("replica-announce-ip 127.0.0.1", f"replica-announce-port {port}"),
             *(f"min-replicas-to-write {self.copies}", "min-replicas-max-lag 2"),

@@ -7,10 +7,12 @@ from collections.abc import Collection
 from functools import partial
 from types import UnionType
 
-from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.fault import Fault, LosePower
 from hearsay.system_under_test.control import (
     Evidence,
     Moment,
+    Tearing,
+    together,
 )
 from hearsay.system_under_test.failpoints import CrashPoint, PowerLoss, SteadyClock
 from hearsay.system_under_test.machine import (
@@ -20,14 +22,17 @@ from hearsay.system_under_test.machine import (
     Full,
 )
 from hearsay.system_under_test.names import NodeId
+from hearsay.systems.base import all_of
 from hearsay.systems.faults.clocks import FakeClocks
 from hearsay.systems.faults.damage import Damaged
+from hearsay.systems.faults.power.supply import FAILING_S, PowerSupply
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Damage, overrides
 from hearsay.systems.member import Member
 from hearsay.systems.supervisor.handler import Handler
 from hearsay.systems.supervisor.supervisor import Supervisor
+from hearsay.wall_clock import pause
 
 
 class Machines(Damaged):
@@ -42,6 +47,7 @@ class Machines(Damaged):
     _clocks: FakeClocks
     _faults: Collection[Fault]
     _supervisors: dict[NodeId, Supervisor]
+    _supplies: dict[NodeId, PowerSupply]
 
     def _injects(self, group: str) -> bool:
         return group in self.guarded.system.failpoints
@@ -54,8 +60,12 @@ class Machines(Damaged):
 
     def _handlers(self, node: Node) -> list[Handler]:
         """Make the handlers that the run's faults need, in the order crash, disk, power, clock."""
-        del node
-        return []
+        handlers: list[Handler] = []
+        if self._planned_faults("power", LosePower):
+            supply = PowerSupply(node.directory, self.guarded.system)
+            self._supplies[NodeId(node.name)] = supply
+            handlers += supply.handlers
+        return handlers
 
     def _supervise(self, node: Node) -> Supervisor | None:
         """Start the supervisor of ``node``, if a fault of the run needs one."""
@@ -108,12 +118,27 @@ class Machines(Damaged):
 
     # --- crashes ---------------------------------------------------------------
 
-    async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
-        if not self._injects("power"):
-            raise NotImplementedError
-        did = await self._members[node].failpoints.impose(PowerLoss(torn))
+    async def lose_power(self, *nodes: NodeId, torn: Tearing) -> Evidence:
+        if self._injects("power"):
+            did = await asyncio.gather(*(self._ask_to_lose_power(node, torn) for node in nodes))
+            return together(did)
+        supplies = [self._supplies[node] for node in nodes]
+        for supply in supplies:
+            supply.fail()
+        await pause(FAILING_S)
+        await all_of(map(self.kill, nodes))
+        return together(
+            [await asyncio.to_thread(supply.cut, torn, self._damage_rng) for supply in supplies]
+        )
+
+    async def _ask_to_lose_power(self, node: NodeId, torn: Tearing) -> Evidence:
+        did = await self._members[node].failpoints.impose(PowerLoss(bool(torn)))
         await self.kill(node)
         return Evidence(did.words, effect=did.effect is not False)
+
+    async def _catch_up_with_syncs(self) -> None:
+        for supply in self._supplies.values():
+            await asyncio.to_thread(supply.catch_up)
 
     async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
         await self._members[node].failpoints.impose(CrashPoint(moment, count))

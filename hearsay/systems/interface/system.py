@@ -109,6 +109,9 @@ class System(abc.ABC):
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  Power losses and damage hit only these.  By default they are
             all files in the directory, except ``server.log``.
+        syncs_directories: True if your system syncs a directory before it relies on a file's
+            creation, renaming or deletion there.  A power loss then undoes those that it has not
+            synced; by default they all survive.
         grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
             client gives up by itself at that limit, so that its own error gets into the history.
         messages: How proxies can tell single messages apart.  With "lines", each message between
@@ -154,6 +157,7 @@ class System(abc.ABC):
     log_alarms: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ("**/*",)
+    syncs_directories: bool = False
     messages: Literal["lines", "grpc"] | Multiplexed | None = None
     smart_clients: bool = False
     never_blocks: bool = False

@@ -94,6 +94,13 @@ class Call:
         handle = self.paths[0] if at is None else f"/proc/{self.thread}/fd/{at}"
         return self._look(lambda: os.open(handle, flags | os.O_NONBLOCK))
 
+    def status(self) -> os.stat_result | None:
+        """Return the status of the file behind ``descriptor``; ``None`` if that is not open."""
+        try:
+            return self._look(Path(f"/proc/{self.thread}/fd/{self.descriptor}").stat)
+        except FileNotFoundError:
+            return None
+
     def read(self, address: int, size: int) -> bytes:
         """Return up to ``size`` bytes of the caller's memory; raise ``OSError`` if unmapped."""
         memory = self._look(lambda: os.open(f"/proc/{self.thread}/mem", os.O_RDONLY))

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refusing
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Moment
+from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Moment, Tearing
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     ClientPolicy,
@@ -343,12 +343,12 @@ class SimulatedCluster:
         if self.lives[node].alive:
             self.lives[node].host.node.disk_full(self.disks[node].is_full)
 
-    async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
-        life = self.lives[node]
-        if life.alive:
-            life.end()
-            self.disks[node].power_lost(torn=torn)
-            self._down(node)
+    async def lose_power(self, *nodes: NodeId, torn: Tearing) -> Evidence:
+        for node in nodes:
+            if (life := self.lives[node]).alive:
+                life.end()
+                self.disks[node].power_lost(torn=bool(torn))
+                self._down(node)
         return Evidence(effect=True)
 
     async def tear_log(self, node: NodeId) -> Evidence:

@@ -78,11 +78,10 @@ def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
             prepared(able, kind)
 
 
-def test_files_are_damaged_only_if_the_system_names_them() -> None:
+def test_files_are_damaged_only_where_hearsay_runs_the_node() -> None:
     for kind in ("flip-bit", "tear", "power"):
         prepared(system(command=method, files=("*.log",)), kind)
-        with pytest.raises(BadInput, match="Store does not name the files to damage"):
-            prepared(system(command=method), kind)
+        prepared(system(command=method), kind)
         with pytest.raises(BadInput, match="Store runs outside Hearsay"):
             prepared(system(address=method, kill=method, start=method, files=("*.log",)), kind)
 

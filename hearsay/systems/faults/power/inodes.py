@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from hearsay.systems.faults.power.survivors import SECTOR
+
 Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
 
@@ -82,6 +84,8 @@ def mirror(source: int, target: int) -> int:
         compared += len(wanted)
         if wanted != present:
             write_at(target, wanted, offset)
+    if (shrunk := os.fstat(source).st_size) < size:  # Another thread has truncated it meanwhile.
+        os.ftruncate(target, shrunk)
     return compared
 
 
@@ -110,6 +114,7 @@ def _extents(one: int, other: int, size: int) -> Iterator[tuple[int, int]]:
     end = 0
     while end < size:
         start, end = min(_next_extent(file, end, size) for file in (one, other))
+        end += -end % SECTOR  # One of the files may end within a sector.
         yield start, min(end, size)
 
 

@@ -1,4 +1,4 @@
-"""Tell a node's ``PageCache`` about its system calls, and cut the power of nodes."""
+"""Tell a node's ``PageCache`` about its system calls, and let its power fail."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import random
 import stat
 import sys
 import threading
-import time
 from collections.abc import Collection
 from pathlib import Path
 from typing import Final
@@ -22,6 +21,7 @@ from hearsay.systems.interface.system import System
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, Call
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler, Hold
+from hearsay.wall_clock import monotonic_seconds
 
 FAILING_S: Final = 0.1
 """For how long the nodes live on while no sync returns, as if the disk went first.
@@ -57,7 +57,7 @@ class PowerSupply:
         self._directory = directory = directory.resolve()
         self._patterns = tuple(system.files)
         self._cache = PageCache(
-            directory, self._chosen, time.monotonic, loses_entries=system.syncs_directories
+            directory, self._chosen, monotonic_seconds, loses_entries=system.syncs_directories
         )
         self._lock = threading.Lock()
         self._is_failing = False
