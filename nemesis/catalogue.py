@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
-from hearsay.nemesis.fault import Custom, Fault, HealAll, kind_of
+from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, kind_of
 from hearsay.nemesis.fitting import misfit
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
@@ -103,5 +103,10 @@ class Catalogue:
         return None if why is None else ("kind", f"{kind_of(fault)}: {why}")
 
 
-STOCK: Final = Catalogue()
+def _why_not_simulated(fault: Fault) -> str | None:
+    why = fault.why_unknown(at_calls=False) if isinstance(fault, CrashAt) else None
+    return why and f"the simulator {why}"
+
+
+STOCK: Final = Catalogue(obstacle=_why_not_simulated)
 """All stock faults, which is what the simulator injects."""

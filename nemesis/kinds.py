@@ -275,6 +275,24 @@ _CRASH: Final = (
     CrashAt(Follower(), Moment.PERSISTED, 2),
     CrashAt(AnyNode(), Moment.ANY, 25),
 )
+_CRASH_AT_CALLS: Final = (
+    *(
+        FaultSeries(
+            faults=(
+                CrashAt(whom, Moment.BEFORE_WRITE, count),
+                CrashAt(whom, moment, count),
+            ),
+            period_ns=1_200 * MS,
+            held_ns=400 * MS,
+        )
+        for whom, moment, count in (
+            (Leader(), Moment.BEFORE_SYNC, 1),
+            (Leader(), Moment.AFTER_WRITE, 3),
+            (AnyNode(), Moment.AFTER_SYNC, 2),
+            (AnyNode(), Moment.ANY, 5),
+        )
+    ),
+)
 _OUTAGE: Final = (Kill(All()), Terminate(All()), Pause(All()), LosePower(All()))
 
 # --- machines ----------------------------------------------------------------------
@@ -490,5 +508,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     },
 }
 KINDS: Final = tuple(FAULT_KINDS)
+CRASHES_AT_CALLS: Final = FaultKind(FAULT_KINDS["crash"].summary, _always(*_CRASH_AT_CALLS))
+"""What the kind "crash" stands for if a system has no failpoints for crashes."""
 SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
 """The nodes of a sample cluster that is large enough for every variant of every kind."""

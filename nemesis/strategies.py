@@ -77,7 +77,7 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.system_under_test.control import Moment
+from hearsay.system_under_test.control import STEPS
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 LATENCIES: Final = st.integers(1, 1_000).map(lambda milliseconds: Nanos(milliseconds * MS))
@@ -154,7 +154,7 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         st.builds(FlappingPrimary, LATENCIES),
         st.builds(ResetConnections, target),
         st.builds(LosePower, target, st.booleans()),
-        st.builds(CrashAt, target, st.sampled_from(Moment), st.integers(1, 30)),
+        st.builds(CrashAt, target, st.sampled_from(STEPS), st.integers(1, 30), st.just("")),
         st.builds(
             LossyLinks,
             target,

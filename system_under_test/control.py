@@ -273,19 +273,36 @@ class Damageable(Protocol):
 
 
 class Moment(Enum):
-    """A kind of crash point: a step of a node, such as a write, before which it can be killed."""
+    """A kind of crash point: a step of a node, such as a write, at which it can be killed.
+
+    A system with failpoints for crashes knows the ``STEPS``; for any other, Hearsay finds the
+    ``CALLS`` among its system calls.
+    """
 
     ANY = "any"
     PERSIST = "persist"
     PERSISTED = "persisted"
     """Crash after a write has reached the disk, but before the node learns that it has."""
     SEND = "send"
+    BEFORE_WRITE = "before-write"
+    AFTER_WRITE = "after-write"
+    BEFORE_SYNC = "before-sync"
+    AFTER_SYNC = "after-sync"
+    BEFORE_RENAME = "before-rename"
+    AFTER_RENAME = "after-rename"
+
+
+STEPS: Final = (Moment.ANY, Moment.PERSIST, Moment.PERSISTED, Moment.SEND)
+CALLS: Final = (Moment.ANY, *(moment for moment in Moment if moment not in STEPS))
 
 
 @runtime_checkable
 class Crashable(Protocol):
-    async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
-        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
+    async def crash_at(self, node: NodeId, moment: Moment, count: int, files: str = "") -> None:
+        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time).
 
-    async def let_live(self, node: NodeId) -> bool:
-        """Cancel the crash set up by ``crash_at``. Return whether it had already happened."""
+        Of the ``CALLS``, only those count whose file matches the glob ``files``, if there is one.
+        """
+
+    async def let_live(self, node: NodeId) -> Evidence:
+        """Cancel the crash set up by ``crash_at``. Say whether it had happened, and where."""

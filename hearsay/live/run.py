@@ -23,7 +23,6 @@ from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import ProxyUnavailable, UnsupportedFault
-from hearsay.nemesis.fault import FillDisk
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.inject import check_supported
 from hearsay.nemesis.schedule import Schedule
@@ -34,7 +33,6 @@ from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.systems.faults.fake_time import find_library
-from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System
 from hearsay.systems.processes import SystemRunner
@@ -177,14 +175,12 @@ def _system(
         is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
         return is_planned and group not in system.failpoints
 
-    records = needs_library("disk", FillDisk)
     return SystemRunner(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
         faults=[step.fault for step in schedule.steps],
         libfaketime=find_library() if needs_library("clock", ClockFault) else None,
-        recorder=build_library(run.nodes / "syncs") if records else None,
     )
 
 

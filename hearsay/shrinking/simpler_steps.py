@@ -109,11 +109,11 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         case FlipBit(target=target) | LoseDisk(target=target):
             yield Kill(target)
             yield LosePower(target)
-        case CrashAt(target=target, moment=moment, count=count):
+        case CrashAt(target=target, moment=moment, count=count, files=files):
             yield Kill(target)
             if count > 1:
-                yield CrashAt(target, moment, 1)
-                yield CrashAt(target, moment, count // 2)
+                yield CrashAt(target, moment, 1, files)
+                yield CrashAt(target, moment, count // 2, files)
             if moment is Moment.ANY:
                 yield CrashAt(target, Moment.PERSIST, 1)
         case LossyLinks():

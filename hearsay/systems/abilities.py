@@ -10,10 +10,18 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.fault_effects import EFFECTS
 from hearsay.mistakes import defined_at
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import Custom, Fault, FlappingPrimary, HealAll, LoseDisk, ReplaceNode
+from hearsay.nemesis.fault import (
+    CrashAt,
+    Custom,
+    Fault,
+    FlappingPrimary,
+    HealAll,
+    LoseDisk,
+    ReplaceNode,
+)
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition
-from hearsay.nemesis.kinds import FAULT_KINDS, FaultKind, FaultSeries, Variant
+from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
 from hearsay.nemesis.target import parse_target
 from hearsay.runs.options import ALL
 from hearsay.system_under_test.conditions import Cut, Lossy, RpcFault
@@ -35,9 +43,10 @@ from hearsay.systems.faults.fake_time import LIBFAKETIME
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.means import Means
+from hearsay.systems.supervisor.trial import SUPERVISOR
 
-_ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable})
-"""Hearsay's means for these damage files blindly, or need a library that some programs ignore."""
+_ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable, DiskFaulty, Crashable})
+"""Hearsay's means for these damage files blindly, or change how a program runs."""
 
 FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
     "clock": (Skewable,),
@@ -64,6 +73,7 @@ def catalogue_of(system: System) -> Catalogue:
     """
     lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
     table = _means(system)
+    at_calls = "crash" not in system.failpoints
 
     def means(fault: Fault) -> Means:
         return next((table[need] for need in table if need in _needs(fault)), _METHODS)
@@ -74,6 +84,8 @@ def catalogue_of(system: System) -> Catalogue:
 
     def obstacle(fault: Fault) -> str | None:
         why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
+        if why is None and isinstance(fault, CrashAt):
+            why = fault.why_unknown(at_calls=at_calls)
         return f"{type(system).__name__} {why}" if why else trial(means(fault))
 
     def is_routine(fault: Fault) -> bool:
@@ -84,6 +96,8 @@ def catalogue_of(system: System) -> Catalogue:
 
     methods = fault_methods(system)
     own = {name: _kind(name, each) for name, each in methods.items()}
+    if at_calls:
+        own["crash"] = CRASHES_AT_CALLS
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **own},
         roles=tuple(system.roles),
@@ -102,14 +116,14 @@ def catalogue_of(system: System) -> Catalogue:
 
 def _means(system: System) -> Mapping[type, Means]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
-    preloaded, signals = Means("a preloaded library"), Means("signals")
+    signals = Means("signals")
     table: dict[type, Means] = {
         Reconfigurable: _METHODS,
         Skewable: LIBFAKETIME,
-        Powered: preloaded,
-        Fillable: preloaded,
-        DiskFaulty: preloaded,
-        Crashable: preloaded,
+        Powered: SUPERVISOR,
+        Fillable: SUPERVISOR,
+        DiskFaulty: SUPERVISOR,
+        Crashable: SUPERVISOR,
         Damageable: Means("changing files"),
         LinkFault: Means("proxies"),
         Terminable: signals,
@@ -123,10 +137,7 @@ def _means(system: System) -> Mapping[type, Means]:
 
 def _lacking(system: System) -> Mapping[type, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
-    lacking: dict[type, str] = {
-        Crashable: 'has no "crash" among its failpoints',
-        DiskFaulty: 'has no "disk" among its failpoints',
-    }
+    lacking: dict[type, str] = {}
     methods: dict[type, tuple[str, ...]] = {
         Reconfigurable: ("add_node", "remove_node"),
         Transferable: ("transfer_leadership",),

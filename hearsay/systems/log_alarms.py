@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import errno
-import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,7 +10,6 @@ from typing import Final
 
 LINE_MAX: Final = 500
 """A reported log line is cut to this many characters."""
-NO_ROOM: Final = os.strerror(errno.ENOSPC)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,14 +24,8 @@ class Alarm:
 class LogWatch:
     """Scans the nodes' logs for regular expressions, and reports each expression once per node."""
 
-    def __init__(
-        self, logs: Mapping[str, Path], patterns: Iterable[str], *, may_lack_room: bool = False
-    ) -> None:
-        """Watch for lines that match one of ``patterns``; ``logs`` maps node names to log files.
-
-        If ``may_lack_room`` is set, ignore lines about a full disk, since a fault may cause them.
-        """
-        self._may_lack_room = may_lack_room
+    def __init__(self, logs: Mapping[str, Path], patterns: Iterable[str]) -> None:
+        """Watch for lines that match one of ``patterns``; ``logs`` maps node names to log files."""
         self._logs = logs
         self._patterns = tuple(map(re.compile, patterns))
         self._read = dict.fromkeys(logs, 0)
@@ -52,8 +43,6 @@ class LogWatch:
         logs = ((node, log) for node, log in self._logs.items() if node not in later)
         for node, log in logs if self._patterns else ():
             for line in self._new_lines(node, log):
-                if self._may_lack_room and NO_ROOM in line:
-                    continue
                 for pattern in self._patterns:
                     key = node, pattern.pattern
                     if key not in self._reported and pattern.search(line):

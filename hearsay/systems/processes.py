@@ -37,7 +37,6 @@ from hearsay.systems.faults.firewall import Firewall
 from hearsay.systems.faults.machines import Machines
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.operator import Operator
-from hearsay.systems.faults.syncs import LIBRARY
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System, overrides
@@ -81,7 +80,6 @@ class SystemRunner(Proxied, Machines, Operator):
         contact: Contact = Contact.PINNED,
         workload: str = "",
         faults: Collection[Fault] = (),
-        recorder: Path | None = None,
         libfaketime: Path | None = None,
     ) -> None:
         """Reserve ports and make proxies, without starting anything.
@@ -94,8 +92,6 @@ class SystemRunner(Proxied, Machines, Operator):
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
             faults: Those that may be injected. Some need means that are set up before nodes start.
-            recorder: The path of the preloaded library that records syncs and simulates full disks;
-                ``None`` if no planned fault needs it.
             libfaketime: The path of that library; ``None`` if no planned fault needs it.
 
         Raises:
@@ -108,7 +104,7 @@ class SystemRunner(Proxied, Machines, Operator):
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
         self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
-        super().__init__(self.nodes, directory, system.files, rng, recorder)
+        super().__init__(self.nodes, directory, system.files, rng)
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
@@ -123,11 +119,13 @@ class SystemRunner(Proxied, Machines, Operator):
         self._messages = system.messages
         self._clocks = FakeClocks(libfaketime)
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
-        self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
+        self._logs = LogWatch(logs, system.log_alarms)
         self._members = {}
         self._faults = faults
         self._supervisors = {}
         self._supplies = {}
+        self._crashes = {}
+        self._disks = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
@@ -179,6 +177,7 @@ class SystemRunner(Proxied, Machines, Operator):
     async def __aexit__(self, *_: object) -> None:
         for task in self._watching:
             task.cancel()
+        await all_of(points.disarm() for points in self._crashes.values())
         await asyncio.gather(*map(self._stop_starting, self.nodes), return_exceptions=True)
         left = itertools.chain.from_iterable(self._unfinished.values())
         await all_of(client.close() for connections in left for client in connections.values())
@@ -315,8 +314,6 @@ class SystemRunner(Proxied, Machines, Operator):
             over = deadline_after(RECOVERY_MAX_S)
             while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
                 await pause(POLL_INTERVAL_S)
-        if self._recorder is not None:
-            await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
         if self._clocks.library is not None:
             await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
 
@@ -368,9 +365,11 @@ class SystemRunner(Proxied, Machines, Operator):
         except ProcessFailed as failure:
             problem, *lines = str(failure).splitlines()
             require_launched(node, lines)
+            if self._had_disk_error(node):
+                return  # It is started again when its disk is repaired.
             if isinstance(failure, NotReady) and member.process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
-            if self.on_death is not None and not self._lacks_room(node):
+            if self.on_death is not None:
                 self.on_death(node, f"did not start again: {problem}", tuple(lines))
             raise self._failure(node, problem, lines) from failure
 
@@ -390,6 +389,10 @@ class SystemRunner(Proxied, Machines, Operator):
 
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
+        if not member.running:
+            if node in self._crashes:
+                await self._crashes[node].disarm()
+            self._forget_disk_errors(node)
         await member.start()
         if member.process is None:
             await self._await(node, self._unconnected, START_TIMEOUT_S)
@@ -502,6 +505,8 @@ class SystemRunner(Proxied, Machines, Operator):
         self._report_alarms()
 
     def _report_alarms(self) -> None:
+        for node in filter(self._had_disk_error, self.nodes):
+            self._logs.skip(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
             for alarm in self._logs.look(later=self._refusals):
                 self.on_alarm(alarm.node, alarm.line, alarm.pattern)
@@ -578,10 +583,7 @@ class SystemRunner(Proxied, Machines, Operator):
 
     def _environment(self, node: Node) -> Mapping[str, str]:
         """Return the environment variables that a node gets in addition to the inherited ones."""
-        where = NodeId(node.name), node.directory
-        disk, clock = self._preloading(*where), self._clocks.environment(*where)
-        libraries = ":".join(each["LD_PRELOAD"] for each in (disk, clock) if each)
-        return {**disk, **clock, "LD_PRELOAD": libraries} if libraries else {}
+        return self._clocks.environment(NodeId(node.name), node.directory)
 
     def _first_processes(self) -> Mapping[str, int]:
         """Map each running node that Hearsay started to the ID of its top-level process."""
@@ -595,6 +597,8 @@ class SystemRunner(Proxied, Machines, Operator):
         self._serving.discard(death.name)
         require_launched(death.name, death.last_log_lines)
         if self._has_refused(death) or self._has_departed(death.name):
+            return
+        if self._had_disk_error(death.name):
             return
         if self.on_death is None:
             self._early_death = self._early_death or death

@@ -8,6 +8,8 @@ from typing import Protocol, TypeAlias
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
+    CALLS,
+    STEPS,
     Crashable,
     Evidence,
     Killable,
@@ -84,12 +86,14 @@ class _CrashableKillable(Crashable, Killable, Protocol): ...
 class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     """A fault that ends the target's process at a crash point; undone by starting it again.
 
-    The crash comes right before the node's ``count``-th effect of the kind ``moment``, counted from
-    1. An *effect* is one action of a node, such as a write to its disk.
+    The crash comes when the node reaches ``moment`` for the ``count``-th time, counted from 1. Of
+    its system calls, only those on files that match the glob ``files`` count; by default, those on
+    the files that hold its data.
     """
 
     moment: Moment = Moment.ANY
     count: int = 1
+    files: str = ""
 
     needs = (Crashable, Killable)
     silences = True
@@ -97,23 +101,39 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     def __post_init__(self) -> None:
         if self.count < 1:
             raise ValueError(f"count: {self.count} is too small; it must be at least 1")
+        if self.files.startswith("/") or ".." in self.files.split("/"):
+            raise ValueError(f"files: {self.files!r} is not within the node's directory")
 
     def describe(self) -> str:
         return f"crash {describe_target(self.target)} {self._when()}"
 
+    def why_unknown(self, *, at_calls: bool) -> str | None:
+        """Return why a system lacks this crash point: "has no ..."; ``None`` if it has it.
+
+        ``at_calls`` says whether it is crashed at its system calls, and not by its own failpoints.
+        """
+        moments = CALLS if at_calls else STEPS
+        if self.moment not in moments:
+            known = ", ".join(moment.value for moment in moments)
+            return f"has no moment '{self.moment.value}'; choose one of {known}"
+        if self.files and not at_calls:
+            return "has crash points of its own, which know no files; leave out the field files"
+        return None
+
     async def do(self, node: NodeId, system: Crashable) -> Evidence:
-        await system.crash_at(node, self.moment, self.count)
+        await system.crash_at(node, self.moment, self.count, self.files)
         return Evidence(self._when())
 
     async def undo(self, nodes: Sequence[NodeId], system: _CrashableKillable) -> Evidence:
-        ended = [node for node in nodes if await system.let_live(node)]
+        did = {node: await system.let_live(node) for node in nodes}
         await system.start(*nodes)
-        if not ended:
-            return Evidence("no node reached the crash point", effect=False)
-        return Evidence(f"restarted {', '.join(ended)}", effect=True)
+        ended = ", ".join(node for node in nodes if did[node].effect)
+        said = Evidence(f"restarted {ended}" if ended else "no node reached the crash point")
+        return Evidence(together((*did.values(), said)).words, effect=bool(ended))
 
     def _when(self) -> str:
-        return f"at crash point '{self.moment.value}' (occurrence {self.count})"
+        files = f" of {self.files}" if self.files else ""
+        return f"at crash point '{self.moment.value}'{files} (occurrence {self.count})"
 
 
 ProcessFault: TypeAlias = Kill | Terminate | Pause | CrashAt

@@ -14,6 +14,7 @@ from typing import Final
 _PIDFD_SEND_SIGNAL: Final = 424
 _PIDFD_OPEN: Final = 434
 _MFD_CLOEXEC: Final = 1
+_TGKILL: Final = {"x86_64": 234, "aarch64": 131}
 
 
 def memfd_create(name: str) -> int:
@@ -33,6 +34,12 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to the process of ``pidfd``; raise ``ProcessLookupError`` if it has ended."""
     call_libc("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+
+
+def tgkill(pid: int, thread: int, number: int) -> None:
+    """Send a signal to one thread, on x86-64 and arm64; raise ``OSError`` if it has ended."""
+    if (call := _TGKILL.get(os.uname().machine)) is not None:
+        call_libc("syscall", call, pid, thread, number)
 
 
 def call_libc(function: str, *arguments: int | bytes) -> int:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.linux import tgkill
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002
@@ -43,6 +44,13 @@ class _Stat:
     parent: int
     state: str
     started: int
+    pending: int
+    """A bit for each signal that waits for this very thread."""
+
+    @property
+    def can_run(self) -> bool:
+        is_bound_to_stop = self.state == "D" and self.pending >> signal.SIGSTOP - 1 & 1
+        return self.state not in _STOPPED and not is_bound_to_stop
 
 
 def living(root: int) -> tuple[TreeProcess, ...]:
@@ -65,7 +73,8 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
     """Stop ``root`` and its descendants (SIGSTOP); return them once all threads have stopped.
 
     A child forked in the meantime is not missed: the tree is scanned repeatedly until every process
-    in it has stopped.
+    in it has stopped. A thread that waits for the disk, or for a supervisor, counts as stopped once
+    it is bound to stop when that wait ends.
 
     Raises:
         ProcessFailed: One of them does not stop.
@@ -74,10 +83,15 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
     running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
         members = living(root)
-        running = [member for member in members if not _has_stopped(member.pid)]
+        threads = {member: _running_threads(member.pid) for member in members}
+        running = [member for member in members if threads[member]]
         if not running:
             return members
         send(running, signal.SIGSTOP)
+        for member in running:  # The kernel may have left the signal to a thread that waits.
+            for thread in threads[member]:
+                with suppress(OSError):
+                    tgkill(member.pid, thread, signal.SIGSTOP)
         threading.Event().wait(LOOK_AGAIN_S)
     raise ProcessFailed(f"{_named(running)} did not stop after SIGSTOP")
 
@@ -134,13 +148,19 @@ def lives(member: TreeProcess) -> bool:
     return stat is not None and stat.started == member.started and stat.state not in _ENDED
 
 
-def _has_stopped(pid: int) -> bool:
-    """Return whether no thread of the process runs."""
+def is_stopped(thread: int) -> bool:
+    """Return whether a thread has stopped or ended."""
+    stat = _stat(PROC / str(thread) / "task" / str(thread))
+    return stat is None or stat.state in _STOPPED
+
+
+def _running_threads(pid: int) -> list[int]:
+    """Return the threads of a process that can still execute its program."""
     try:
-        threads = [_stat(path) for path in (PROC / str(pid) / "task").iterdir()]
+        threads = {int(path.name): _stat(path) for path in (PROC / str(pid) / "task").iterdir()}
     except OSError:
-        return True  # It has ended.
-    return all(stat is None or stat.state in _STOPPED for stat in threads)
+        return []  # It has ended.
+    return [thread for thread, stat in threads.items() if stat is not None and stat.can_run]
 
 
 def _stat(path: Path) -> _Stat | None:
@@ -153,7 +173,9 @@ def _stat(path: Path) -> _Stat | None:
     except OSError:
         return None
     fields = text[text.rindex(")") + 2 :].split()
-    return _Stat(parent=int(fields[1]), state=fields[0], started=int(fields[19]))
+    return _Stat(
+        parent=int(fields[1]), state=fields[0], started=int(fields[19]), pending=int(fields[28])
+    )
 
 
 def _named(members: Iterable[TreeProcess]) -> str:

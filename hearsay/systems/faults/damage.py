@@ -1,21 +1,19 @@
-"""Damage the files of a user's nodes or fill their disks; the nodes may then refuse to start."""
+"""Damage the files of a user's nodes; the nodes may then refuse to start."""
 
 from __future__ import annotations
 
 import asyncio
 import random
 from abc import abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from hearsay.nemesis.target import minority_size
 from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.machine import Full
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.systems.faults.full_disk import FullDisk
 from hearsay.systems.faults.named_files import NamedFiles
 from hearsay.wall_clock import deadline_after, pause
 
@@ -31,9 +29,9 @@ _LINE_MAX: Final = 200
 
 
 class Damaged:
-    """A base class that implements ``Damageable`` and ``Fillable``.
+    """A base class that implements ``Damageable``.
 
-    It damages the files that the user lists in ``System.files``, and fills the disks of nodes.
+    It damages the files that the user lists in ``System.files``.
     """
 
     def __init__(
@@ -42,7 +40,6 @@ class Damaged:
         directory: Path,
         patterns: Sequence[str],
         rng: random.Random,
-        recorder: Path | None,
     ) -> None:
         """Prepare to damage the nodes' data files.
 
@@ -51,13 +48,9 @@ class Damaged:
             directory: Contains a directory for each node.
             patterns: Globs that name the files of a node.
             rng: Makes the random choices of file damage.
-            recorder: The path of the preloaded library that records syncs and simulates full disks.
-                If it is ``None``, power-loss and full-disk faults are unavailable.
         """
         self._files: Final = {node: NamedFiles(directory / node, patterns) for node in nodes}
         self._damage_rng: Final = rng
-        self._recorder: Final = recorder
-        self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
         """The nodes that we are watching because a disk fault may make them refuse to run.
 
@@ -82,32 +75,6 @@ class Damaged:
 
     @abstractmethod
     def _runs(self, node: NodeId) -> bool: ...
-
-    def _preloading(self, node: NodeId, directory: Path) -> Mapping[str, str]:
-        """Prepare disk faults for ``node``; return the environment variables that enable them."""
-        if self._recorder is None:
-            return {}
-        self._disks[node] = disk = FullDisk(directory, self._recorder.with_name(f"{node}-full"))
-        return {"LD_PRELOAD": str(self._recorder), **disk.environment}
-
-    async def impose_on_disk(self, node: NodeId, condition: Full) -> None:
-        del condition
-        self._disks[node].fill()
-
-    async def lift_from_disk(self, node: NodeId, condition: Full) -> Evidence:
-        del condition
-        did = self._disks[node].free()
-        if not did.effect:
-            return did
-        self._refusals[node] = ""
-        await pause(STEADY_S)  # The node may still be exiting because a write failed.
-        del self._refusals[node]
-        ended = "" if self._runs(node) else f"; {node} had exited by then"
-        return Evidence(did.words + ended, effect=True)
-
-    async def repair_disk(self, node: NodeId) -> None:
-        while node in self._disks and self._disks[node].is_full:
-            self._disks[node].free()
 
     async def tear_log(self, node: NodeId) -> Evidence:
         await self.kill(node)
@@ -172,18 +139,14 @@ class Damaged:
             await self.kill(node)
         return ended or problem
 
-    def _lacks_room(self, node: NodeId) -> bool:
-        """Return whether ``node`` has run into a full disk, and so is allowed to crash."""
-        return node in self._disks and self._disks[node].refused > 0
-
     def _has_refused(self, death: Death) -> bool:
         """Return whether a node's exit is an acceptable refusal to run on a bad disk, not a crash.
 
-        A node may exit on damaged files or a full disk. If it has an entry in ``self._refusals``,
+        A node may exit on damaged files. If it has an entry in ``self._refusals``,
         store its exit status and last log line there.
         """
         if death.name not in self._refusals:
-            return self._lacks_room(NodeId(death.name))
+            return False
         self._refusals[death.name] = _short(describe(death.status), *death.last_log_lines)
         return True
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 from functools import partial
-from types import UnionType
+from typing import Final, TypeVar
 
-from hearsay.nemesis.fault import Fault, LosePower
+from hearsay.nemesis.fault import CrashAt, Fault, LosePower
+from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.system_under_test.control import (
     Evidence,
     Moment,
@@ -19,20 +20,25 @@ from hearsay.system_under_test.machine import (
     CLOCK_CONDITIONS,
     ClockCondition,
     DiskCondition,
-    Full,
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.base import all_of
 from hearsay.systems.faults.clocks import FakeClocks
-from hearsay.systems.faults.damage import Damaged
+from hearsay.systems.faults.crash_points import CrashPoints
+from hearsay.systems.faults.damage import STEADY_S, Damaged
+from hearsay.systems.faults.faulty_disk import FaultyDisk
 from hearsay.systems.faults.power.supply import FAILING_S, PowerSupply
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Damage, overrides
+from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
 from hearsay.systems.supervisor.handler import Handler
 from hearsay.systems.supervisor.supervisor import Supervisor
-from hearsay.wall_clock import pause
+from hearsay.wall_clock import deadline_after, pause
+
+_POLL_INTERVAL_S: Final = 0.05
+_Kind = TypeVar("_Kind")
 
 
 class Machines(Damaged):
@@ -48,11 +54,15 @@ class Machines(Damaged):
     _faults: Collection[Fault]
     _supervisors: dict[NodeId, Supervisor]
     _supplies: dict[NodeId, PowerSupply]
+    _crashes: dict[NodeId, CrashPoints]
+    _disks: dict[NodeId, FaultyDisk]
+    _serving: set[str]
+    _logs: LogWatch
 
     def _injects(self, group: str) -> bool:
         return group in self.guarded.system.failpoints
 
-    def _planned_faults(self, group: str, kinds: type | UnionType) -> list[Fault]:
+    def _planned_faults(self, group: str, kinds: type[_Kind]) -> list[_Kind]:
         """Return the run's faults of these ``kinds``, unless the failpoints ``group`` do them."""
         if self._injects(group):
             return []
@@ -60,10 +70,18 @@ class Machines(Damaged):
 
     def _handlers(self, node: Node) -> list[Handler]:
         """Make the handlers that the run's faults need, in the order crash, disk, power, clock."""
-        handlers: list[Handler] = []
+        name, handlers = NodeId(node.name), list[Handler]()
+        if crashes := self._planned_faults("crash", CrashAt):
+            moments = [crash.moment for crash in crashes]
+            files, kill = self.guarded.system.files, partial(self.kill, name)
+            self._crashes[name] = CrashPoints(node.directory, files, moments, kill)
+            handlers.append(self._crashes[name])
+        if faults := self._planned_faults("disk", DiskConditionFault):
+            self._disks[name] = FaultyDisk(node.directory, [each.condition() for each in faults])
+            handlers.append(self._disks[name])
         if self._planned_faults("power", LosePower):
             supply = PowerSupply(node.directory, self.guarded.system)
-            self._supplies[NodeId(node.name)] = supply
+            self._supplies[name] = supply
             handlers += supply.handlers
         return handlers
 
@@ -100,21 +118,41 @@ class Machines(Damaged):
         if self._injects("disk"):
             await self._members[node].failpoints.impose(condition)
         else:
-            assert isinstance(condition, Full), "the other conditions need failpoints"
-            await super().impose_on_disk(node, condition)
+            self._disks[node].impose(condition)
 
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
         if self._injects("disk"):
             return await self._members[node].failpoints.lift(condition)
-        assert isinstance(condition, Full), "the other conditions need failpoints"
-        return await super().lift_from_disk(node, condition)
+        disk = self._disks[node]
+        did = disk.lift(condition)
+        if not (did.effect and disk.has_failed):
+            return did
+        over = deadline_after(STEADY_S)  # The node may still be exiting because of the error.
+        while self._runs(node) and not over():
+            await pause(_POLL_INTERVAL_S)
+        if not self._runs(node):
+            return together((did, Evidence(f"{node} had exited")))
+        if not disk.conditions:
+            self._forget_disk_errors(node)
+        return did
 
     async def repair_disk(self, node: NodeId) -> None:
         failpoints = self._members[node].failpoints
         for condition in failpoints.conditions:
             if not isinstance(condition, CLOCK_CONDITIONS):
                 await failpoints.lift(condition)
-        await super().repair_disk(node)
+        for condition in self._disks[node].conditions if node in self._disks else ():
+            await self.lift_from_disk(node, condition)
+
+    def _had_disk_error(self, node: str) -> bool:
+        """Return whether an injected error may explain what ``node`` logs, and its exit."""
+        return node in self._disks and self._disks[NodeId(node)].has_failed
+
+    def _forget_disk_errors(self, node: NodeId) -> None:
+        """Hold ``node`` responsible again for what it does from now on."""
+        if self._had_disk_error(node):
+            self._logs.skip(node)
+            self._disks[node].has_failed = False
 
     # --- crashes ---------------------------------------------------------------
 
@@ -140,12 +178,17 @@ class Machines(Damaged):
         for supply in self._supplies.values():
             await asyncio.to_thread(supply.catch_up)
 
-    async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
-        await self._members[node].failpoints.impose(CrashPoint(moment, count))
+    async def crash_at(self, node: NodeId, moment: Moment, count: int, files: str = "") -> None:
+        if self._injects("crash"):
+            await self._members[node].failpoints.impose(CrashPoint(moment, count))
+        elif node in self._serving:  # A crash must not make a start fail.
+            await self._crashes[node].arm(moment, count, files)
 
-    async def let_live(self, node: NodeId) -> bool:
+    async def let_live(self, node: NodeId) -> Evidence:
+        if node in self._crashes:
+            return await self._crashes[node].report()
         await self._members[node].failpoints.disarm()
-        return not self._runs(node)
+        return Evidence(effect=not self._runs(node))
 
     # --- files -----------------------------------------------------------------
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import stat
 from collections.abc import Callable, Mapping
 from functools import cache
 from pathlib import Path
@@ -84,15 +85,22 @@ class Call:
         at = _DESCRIPTOR.get(self.name)
         return None if at is None else ctypes.c_int(self.arguments[at]).value
 
+    @property
+    def is_about_special_file(self) -> bool:
+        """Whether ``paths[0]`` is a named pipe, a socket or a device, whose data no disk holds."""
+        try:
+            mode = self._look(Path(self._handle).stat).st_mode
+        except OSError:  # The call is about to create it, or to fail.
+            return False
+        return not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
+
     def open(self, flags: int = os.O_RDONLY) -> int:
         """Open the file ``paths[0]``, even a deleted one if the call has its descriptor.
 
         Raises:
             OSError: It cannot be opened.
         """
-        at = self.descriptor
-        handle = self.paths[0] if at is None else f"/proc/{self.thread}/fd/{at}"
-        return self._look(lambda: os.open(handle, flags | os.O_NONBLOCK))
+        return self._look(lambda: os.open(self._handle, flags | os.O_NONBLOCK))
 
     def status(self) -> os.stat_result | None:
         """Return the status of the file behind ``descriptor``; ``None`` if that is not open."""
@@ -112,6 +120,11 @@ class Call:
     def describe(self, entry: str) -> str:
         """Return the text of the caller's ``entry`` in /proc, such as "maps" or "fdinfo/3"."""
         return os.fsdecode(self._look(Path(f"/proc/{self.thread}/{entry}").read_bytes))
+
+    @property
+    def _handle(self) -> str:
+        at = self.descriptor
+        return self.paths[0] if at is None else f"/proc/{self.thread}/fd/{at}"
 
     def _look(self, read: Callable[[], _Found]) -> _Found:
         try:

@@ -16,6 +16,7 @@ _NOTIFY: Final = 0x7FC00000
 _ALLOW: Final = 0x7FFF0000
 _X32: Final = 0x40000000
 """The two highest bits of the number of a call that an x32 program makes."""
+_MS_SYNC: Final = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,11 @@ class Trap:
 
     def catches(self, arguments: Sequence[int]) -> bool:
         return not self.bits or bool(arguments[self.argument] & self.bits)
+
+
+def traps_of(names: Iterable[str]) -> tuple[Trap, ...]:
+    """Return a trap for each of these calls; for ``msync`` only if it waits for the disk."""
+    return tuple(Trap(name, 2, _MS_SYNC) if name == "msync" else Trap(name) for name in names)
 
 
 def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:

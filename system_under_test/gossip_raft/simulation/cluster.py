@@ -386,12 +386,13 @@ class SimulatedCluster:
         life = self.lives[node]
         return self.disks[node].is_sound and life.alive and not life.host.node.recovering
 
-    async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
+    async def crash_at(self, node: NodeId, moment: Moment, count: int, files: str = "") -> None:
+        del files
         self.lives[node].crash_at(moment, count)
 
-    async def let_live(self, node: NodeId) -> bool:
+    async def let_live(self, node: NodeId) -> Evidence:
         self.lives[node].let_live()
-        return not self.lives[node].alive
+        return Evidence(effect=not self.lives[node].alive)
 
     # --- lives -------------------------------------------------------------------------
 

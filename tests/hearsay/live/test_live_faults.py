@@ -186,7 +186,7 @@ async def test_a_crash_right_before_it_is_cancelled_is_no_death(cluster: Watched
     with suppress(ConnectionError):
         while True:
             await cluster.clock_off_ns(node)
-    assert await cluster.system.let_live(node)
+    assert (await cluster.system.let_live(node)).effect
 
 
 async def test_a_node_obeys_no_process_but_its_parent(cluster: Watched) -> None:

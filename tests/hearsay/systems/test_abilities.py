@@ -60,7 +60,7 @@ def faults(made: System, kind: str) -> set[str]:
         ("command add_node remove_node", "membership", "remove-node"),
         ("command transfer_leadership", "membership", "transfer-leadership"),
         ("address cut heal", "non-transitive", "non-transitive"),
-        ("command", "disk", "fill-disk flip-bit"),
+        ("command", "disk", "fill-disk flip-bit slow-disk fail-sync read-only-disk"),
     ],
 )
 def test_a_kind_keeps_the_variants_that_are_possible(
@@ -74,11 +74,11 @@ def test_a_missing_method_is_named() -> None:
         faults(system(command=method), "membership")
 
 
-def test_faults_that_need_a_preloaded_library_come_only_by_name() -> None:
+def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
     made = system(command=method, files=("*.log",))
     assert faults(made, "power") == {"lose-power"}
     assert "lose-power" not in faults(made, "outage")
-    assert not {"power", "skew", "tear"} & {*catalogue_of(made).routine()}
+    assert not {"power", "skew", "tear", "crash", "disk"} & {*catalogue_of(made).routine()}
     assert "skew" in catalogue_of(system(command=method, failpoints=("clock",))).routine()
 
 
@@ -129,6 +129,11 @@ def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
     [
         ('kind = "compat"', "3: kind: .*compact, read-only"),
         ('kind = "compact"\ntarget = "role:proxy"', "4: target: 'proxy' is not .*router, shard"),
+        (
+            'kind = "crash-at"\ntarget = "any"\nmoment = "send"',
+            "3: kind: crash-at: Store has no moment 'send'; choose one of any, before-write",
+        ),
+        ('kind = "crash-at"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not within"),
         ('kind = "compact"\nlevel = 3', "4: level: unknown field"),
         ('kind = "remove-node"\ntarget = "any"', "3: kind: remove-node: Store needs add_node"),
     ],

@@ -34,11 +34,3 @@ def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     with logs["n0"].open("a") as log:
         log.write("panic: out of range\n")
     assert [alarm.line for alarm in watch.look()] == ["panic: out of range"]
-
-
-def test_a_full_disk_is_no_alarm_if_a_fault_may_fill_it(tmp_path: Path) -> None:
-    log = tmp_path / "n0.log"
-    log.write_text("panic: No space left on device\npanic: out of range\n")
-    for may_lack_room, found in ((False, "No space left on device"), (True, "out of range")):
-        watch = LogWatch({"n0": log}, ("panic:",), may_lack_room=may_lack_room)
-        assert [alarm.line for alarm in watch.look()] == [f"panic: {found}"]

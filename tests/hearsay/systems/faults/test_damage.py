@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -11,11 +11,10 @@ import pytest
 
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
-from hearsay.nemesis.fault import FillDisk, FlipBit, TearLog
+from hearsay.nemesis.fault import Fault, FillDisk, FlipBit, TearLog
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, Named
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.faults.syncs import build_library
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.processes import SystemRunner
@@ -55,11 +54,10 @@ class Watched(SystemRunner):
 
 @asynccontextmanager
 async def sets(
-    tmp_path: Path, nodes: int = 1, *, powered: bool = False, **settings: str
+    tmp_path: Path, nodes: int = 1, *, faults: Collection[Fault] = (), **settings: str
 ) -> AsyncIterator[Watched]:
     system = with_settings(load_system(str(SYSTEM)), settings)
-    recorder = build_library(tmp_path / "nodes" / "syncs") if powered else None
-    made = Watched(system, nodes, tmp_path / "nodes", random.Random(1), recorder=recorder)
+    made = Watched(system, nodes, tmp_path / "nodes", random.Random(1), faults=faults)
     async with made as running:
 
         def died(node: str, status: str, _: tuple[str, ...]) -> None:
@@ -112,23 +110,23 @@ async def test_an_unfinished_write_is_cut_off(tmp_path: Path) -> None:
 
 
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
-    async with sets(tmp_path, powered=True) as system:
+    async with sets(tmp_path, faults=[FillDisk(All())]) as system:
         unused = await inject(FillDisk(All()), system, random.Random(1))
         assert (await undo(unused, system)).effect is False
         full = await inject(FillDisk(All()), system, random.Random(1))
         assert not await system.add(0, 50)
         did = await undo(full, system)
         assert did.effect
-        assert did.words == "repaired the disk of n0; calls that failed for lack of room: 1"
+        assert did.words.startswith("repaired the disk of n0; calls that failed: 1, first write of")
         assert await system.add(0, 51)
         assert await system.read(0) == (*ELEMENTS, 51)
 
 
 async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
-    async with sets(tmp_path, powered=True, stays="no") as system:
+    async with sets(tmp_path, faults=[FillDisk(All())], stays="no") as system:
         full = await inject(FillDisk(All()), system, random.Random(1))
         assert not await system.add(0, 50)
-        assert (await undo(full, system)).words.endswith("room: 1; n0 had exited by then")
+        assert (await undo(full, system)).words.endswith("(ENOSPC); n0 had exited")
         assert await system.read(0) == tuple(ELEMENTS)
 
 

@@ -116,7 +116,7 @@ async def test_exit_is_a_death_unless_a_failpoint_explains_it(tmp_path: Path) ->
     async with running(Obedient(), tmp_path) as (nodes, deaths):
         await nodes.crash_at(N0, Moment.SEND, 1)
         await die(nodes)
-        assert await nodes.let_live(N0)
+        assert (await nodes.let_live(N0)).effect
         await nodes.start(N0)
         await nodes.impose_on_disk(N0, ReadOnly())
         await die(nodes)
@@ -124,7 +124,7 @@ async def test_exit_is_a_death_unless_a_failpoint_explains_it(tmp_path: Path) ->
         await nodes.start(N0)
         assert deaths == []
         await nodes.crash_at(N0, Moment.SEND, 1)
-        assert not await nodes.let_live(N0)
+        assert not (await nodes.let_live(N0)).effect
         await die(nodes)
         assert deaths == ["n0"]
 

@@ -1,0 +1,168 @@
+"""Make the disk of any program full, slow, read-only or broken, by answering its system calls."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import struct
+import threading
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, assert_never
+
+from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
+from hearsay.systems.faults.globs import name_in
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, Call
+from hearsay.systems.supervisor.filter import Trap, traps_of
+from hearsay.systems.supervisor.handler import Answer, Decision, Hold
+
+_GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
+_ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", "unlink", "unlinkat")
+_TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
+_TRAPS: Final[Mapping[type, Collection[Trap]]] = {
+    Full: traps_of(_GROWTH),
+    SlowToSync: traps_of(SYNCS),
+    FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
+    ReadOnly: (
+        *traps_of((*_GROWTH, *RENAMES, *_ENTRIES)),
+        Trap("open", 1, _TO_WRITE),
+        Trap("openat", 2, _TO_WRITE),
+    ),
+}
+"""The calls that each condition disturbs."""
+_NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in _TRAPS.items()}
+
+_FREES: Final = 0x02 | 0x08
+"""The modes of fallocate that give room back: FALLOC_FL_PUNCH_HOLE and FALLOC_FL_COLLAPSE_RANGE."""
+_PART: Final = struct.Struct("=8xQ")
+"""A ``struct iovec``, of which only the length matters."""
+_PARTS_MAX: Final = 1024
+
+
+@dataclass(slots=True)
+class _Active:
+    """A condition that holds, the number of calls that it has disturbed, and the first of them."""
+
+    condition: DiskCondition
+    calls: int = 0
+    first: str = ""
+
+
+class FaultyDisk:
+    """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
+
+    Attributes:
+        has_failed: Set whenever a call gets an error, of which the node may then rightly die.
+    """
+
+    def __init__(self, directory: Path, planned: Collection[DiskCondition]) -> None:
+        """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
+        self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
+        self.has_failed = False
+        self._directory = directory
+        self._active: list[_Active] = []
+        self._lock = threading.Lock()
+
+    @property
+    def conditions(self) -> list[DiskCondition]:
+        return [each.condition for each in self._active]
+
+    def impose(self, condition: DiskCondition) -> None:
+        with self._lock:
+            self._active.append(_Active(condition))
+
+    def lift(self, condition: DiskCondition) -> Evidence:
+        """Undo one ``impose``, if there was one; say which calls the condition disturbed."""
+        if condition not in self.conditions:
+            return Evidence()
+        with self._lock:
+            lifted = self._active.pop(self.conditions.index(condition))
+        what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
+        first = f", first {lifted.first}" if lifted.calls else ""
+        return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
+
+    def handle(self, call: Call) -> Decision:
+        if not self._active:
+            return None
+        with self._lock:
+            concerned = [each for each in self._active if call.name in _NAMES[type(each.condition)]]
+            if not concerned or (name := self._file(call)) is None:
+                return None
+            for each in concerned:
+                if error := _error(each, call):
+                    self.has_failed = True
+                    _count(each, f"{call.name} of {name} ({errno.errorcode[error]})")
+                    return Answer(error)
+            latency_ns = 0
+            for each in concerned:
+                if isinstance(each.condition, SlowToSync):
+                    latency_ns += each.condition.latency_ns
+                    _count(each, f"{call.name} of {name}")
+            return Hold(latency_ns / 1e9) if latency_ns else None
+
+    def _file(self, call: Call) -> str | None:
+        """Return the name of the file or directory on this disk that ``call`` is about, if any."""
+        if call.name == "sync":
+            return "all files"
+        name = next(filter(None, (name_in(self._directory, path) for path in call.paths)), None)
+        return None if name is None or call.is_about_special_file else name
+
+
+def _count(active: _Active, call: str) -> None:
+    active.calls += 1
+    active.first = active.first or call
+
+
+def _error(active: _Active, call: Call) -> int:
+    """Return the errno with which a condition makes ``call`` fail, or 0."""
+    match active.condition:
+        case Full():
+            return errno.ENOSPC if _needs_room(call) else 0
+        case ReadOnly():
+            return errno.EROFS
+        case FailingSync():
+            return 0 if active.calls else errno.EIO
+        case SlowToSync():
+            return 0
+        case _:
+            assert_never(active.condition)
+
+
+def _needs_room(call: Call) -> bool:
+    """Return whether a call makes its file longer, or fills a part of it that holds no data yet.
+
+    So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
+    would hardly ever notice.
+    """
+    try:
+        file = call.open()
+    except FileNotFoundError:
+        return False
+    try:
+        size = os.fstat(file).st_size
+        if call.name in ("truncate", "ftruncate"):
+            return ctypes.c_long(call.arguments[1]).value > size
+        start, length = _span(call, size)
+        if start < 0 or length <= 0:
+            return False
+        return start >= size or os.lseek(file, start, os.SEEK_HOLE) < start + length
+    finally:
+        os.close(file)
+
+
+def _span(call: Call, size: int) -> tuple[int, int]:
+    """Return the offset and the length of what a call writes, to a file of ``size`` bytes."""
+    _, second, third, fourth, fifth, _ = (ctypes.c_long(each).value for each in call.arguments)
+    if call.name == "fallocate":
+        return third, 0 if second & _FREES else fourth
+    length = {"sendfile": fourth, "splice": fifth, "copy_file_range": fifth}.get(call.name, third)
+    if "writev" in call.name:
+        parts = call.read(second, _PART.size * min(third, _PARTS_MAX))
+        length = sum(part for (part,) in _PART.iter_unpack(parts))
+    _, position, _, flags, *_ = call.describe(f"fdinfo/{call.descriptor}").split()
+    if int(flags, 8) & os.O_APPEND:
+        return size, length
+    return fourth if call.name.startswith("pwrite") and fourth != -1 else int(position), length
