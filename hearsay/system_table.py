@@ -25,6 +25,7 @@ class Entry:
         simulator: Its ``campaign.simulator.Simulator``.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
+        needs_proxies: True if it cannot run with ``--network hosts``.
     """
 
     module: str
@@ -32,15 +33,19 @@ class Entry:
     simulator: str = ""
     bugs: str = ""
     commands: str = ""
+    needs_proxies: bool = False
 
 
 SYSTEMS: Final[Mapping[str, Entry]] = {
     "etcd": Entry(module="hearsay.systems.bundled.etcd"),
     "etcd_lock": Entry(module="hearsay.systems.bundled.etcd_lock"),
-    "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom"),
+    "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom", needs_proxies=True),
     "mariadb": Entry(module="hearsay.systems.bundled.mariadb"),
+    "mongodb": Entry(module="hearsay.systems.bundled.mongodb"),
     "postgres": Entry(module="hearsay.systems.bundled.postgres"),
-    "postgres_failover": Entry(module="hearsay.systems.bundled.postgres_failover"),
+    "postgres_failover": Entry(
+        module="hearsay.systems.bundled.postgres_failover", needs_proxies=True
+    ),
     "redis": Entry(module="hearsay.systems.bundled.redis"),
     BUILT_IN: Entry(
         module="hearsay.lab.cluster.system",
@@ -48,6 +53,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         simulator="hearsay.lab.simulator:RaftSimulator",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
+        needs_proxies=True,
     ),
 }
 """The systems by their names for ``--system``."""

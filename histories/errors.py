@@ -6,6 +6,10 @@ from __future__ import annotations
 class HistoryError(Exception):
     """The base class of the errors in reading or writing a history."""
 
+    def __reduce__(self) -> tuple[object, ...]:
+        # Unpickling would call the constructor with the message, which no subclass takes.
+        return type(self).__new__, (type(self), *self.args), vars(self)
+
 
 class MalformedHistory(HistoryError, ValueError):
     """A history breaks a rule of its format.  This is bad input, not a bug in Hearsay.

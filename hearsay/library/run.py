@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from os import PathLike
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -27,6 +28,7 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number
 from hearsay.live.executor import Watcher
+from hearsay.live.on_hosts import run_isolated
 from hearsay.live.run import run_live
 from hearsay.loading import name_of, naming
 from hearsay.mistakes import UserCodeFailed
@@ -106,8 +108,9 @@ def run(
         **options: The other options of `hearsay run`, with underscores for dashes and the same
             defaults: `workload` (a name, or a `Workload`), `faults` ("kill,pause", or a list),
             `time` (seconds), `nodes`, `concurrency`, `rate` (operations a second), `timeout`
-            (milliseconds), `seed`, `at_once`, `schedule`, `condition`, `consistency_model`;
-            `options` (a dict) for the workload, and `set` (a dict) for the system.
+            (milliseconds), `seed`, `at_once`, `schedule`, `network`, `condition`,
+            `consistency_model`; `options` (a dict) for the workload, and `set` (a dict) for the
+            system.
 
     Returns:
         The run, whatever its verdict.  It is true only if it is valid.
@@ -161,17 +164,14 @@ def make_run(
     has_failed = False
     try:
         with watcher.running(options, run, clock.now) as watching:
-            incomplete = _complete(
-                run_live(
-                    options,
-                    run,
-                    schedule,
-                    clock,
-                    watching,
-                    system=system,
-                    stop_on_violation=stop_on_violation,
-                )
+            live = partial(
+                run_live,
+                *(options, run, schedule, clock),
+                system=system,
+                stop_on_violation=stop_on_violation,
             )
+            on_hosts = system.network == "hosts"
+            incomplete = run_isolated(live, watching) if on_hosts else _complete(live(watching))
         with watcher.checking() as progress:
             judged = judge_run(store, run, budget_of(check_seconds, progress))
         is_doubtful = isinstance(judged.overall, Inconclusive) and incomplete is None

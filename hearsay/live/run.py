@@ -33,6 +33,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.systems.faults.fake_time import find_library
+from hearsay.systems.file import on_network
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System
 from hearsay.systems.processes import SystemRunner
@@ -165,7 +166,7 @@ def _for_run(system: System, options: RunOptions) -> System:
         made: object = watched(partial(system.for_run, options), "for_run()", QUESTION_MAX_S)
     if not isinstance(made, System):
         raise mistake_in(system.for_run, f"--system: for_run() returned {made!r}, not a System")
-    return made
+    return on_network(made, system.network)
 
 
 def _system(

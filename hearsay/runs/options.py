@@ -118,6 +118,14 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             only_live=True,
         ),
     ] = {}
+    network: Annotated[
+        str | None,
+        RunOption(
+            help="How nodes reach each other: proxies, or hosts (each node has its own address and "
+            "name, for TCP and UDP).  [default: what your system says, or proxies]",
+            only_live=True,
+        ),
+    ] = None
     condition: Annotated[
         str | None,
         RunOption(

@@ -125,7 +125,7 @@ def _means(system: System) -> Mapping[type, Means]:
         DiskFaulty: SUPERVISOR,
         Crashable: SUPERVISOR,
         Damageable: Means("changing files"),
-        LinkFault: Means("proxies"),
+        LinkFault: Means("a packet switch" if system.network == "hosts" else "proxies"),
         Terminable: signals,
         Pausable: _METHODS if overrides(system, "pause") else signals,
         Killable: _METHODS if overrides(system, "kill") else signals,
@@ -150,9 +150,11 @@ def _lacking(system: System) -> Mapping[type, str]:
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
-    if system.messages in (None, "lines"):
+    if system.network == "hosts":
+        lacking[RpcFault] = "runs on hosts, where Hearsay sees no calls; use --network proxies"
+    elif system.messages in (None, "lines"):
         lacking[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
-    if system.messages is None:
+    if system.network != "hosts" and system.messages is None:
         lacking[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
     native = _native(system)
     return {need: why for need, why in lacking.items() if need not in native}

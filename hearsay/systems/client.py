@@ -101,7 +101,7 @@ class GuardedClient:
             return
         try:
             async with asyncio.timeout(CLOSE_MAX_S):
-                await self._system.run(client.close, thread=self._thread)
+                await self._system.run_client(client.close, thread=self._thread)
         except TimeoutError:
             pass  # A cut link may keep the client from closing.
         except Raised as error:
@@ -121,7 +121,7 @@ class GuardedClient:
         self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
         self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
-        answer = await self._system.run(self._client.call, asked, thread=self._thread)
+        answer = await self._system.run_client(self._client.call, asked, thread=self._thread)
         try:
             outcome = _outcome_in(answer, call, self._system.oddities_sent)
             _require_shape(self._system.shapes, call, outcome)

@@ -6,6 +6,7 @@ that come with Hearsay have bare names, such as ``etcd``.
 
 from __future__ import annotations
 
+import copy
 import importlib
 import importlib.util
 import re
@@ -17,7 +18,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from hearsay.errors import BadInput
+from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.judging.asked import with_promise
 from hearsay.judging.inspector import inspector_class
 from hearsay.limits import not_one_of
@@ -30,11 +31,14 @@ from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import settings_in
 from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
+from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload
+
+NETWORKS: Final = ("proxies", "hosts")
 
 _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""
@@ -55,6 +59,10 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     require_linux()
     system = _system_for(options)
     count_nodes(system, options.nodes)
+    if system.network == "hosts":
+        if (obstacle := why_no_hosts()) is not None:
+            raise EnvironmentFailure(f"--network hosts: {obstacle}")
+        options = replace(options, network=system.network)
     try:
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
     except MalformedSchedule as error:
@@ -140,7 +148,33 @@ def _system_for(options: RunOptions) -> System:
             raise BadInput(
                 f"{flag}: works only with the built-in cluster, not with {options.system}"
             )
+    system = on_network(system, options.network)
+    if system.network == "hosts" and overrides(system, "address"):
+        raise BadInput(
+            f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, where"
+            " hosts cannot reach; use --network proxies"
+        )
+    entry = SYSTEMS.get(options.system)
+    if system.network == "hosts" and entry is not None and entry.needs_proxies:
+        raise BadInput(f"--network hosts: {options.system} runs only with --network proxies")
     return system
+
+
+def on_network(system: System, network: str | None) -> System:
+    """Return ``system`` with the ``network`` that a run names, if it names one.
+
+    Raises:
+        BadInput: There is no such network.
+    """
+    if network is None or network == system.network:
+        return system
+    if network not in NETWORKS:
+        raise BadInput(f"--network: {not_one_of(network, NETWORKS)}")
+    changed = copy.copy(system)
+    vars(changed)["network"] = network  # It may be a frozen dataclass.
+    if changed.network != network:
+        raise BadInput(f"--network: {type(system).__name__}.network is a property, and decides")
+    return changed
 
 
 def _inspector_of(system: System) -> str:
@@ -213,6 +247,10 @@ def _require_complete(system: System) -> None:
         raise BadInput(f"--system: {name}.connect_timeout_s is {seconds!r}, not a positive number")
     if not system.ports:
         raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
+    if isinstance(system.ports, Mapping) and not all(map(_is_port, system.ports.values())):
+        raise BadInput(f"--system: {name}.ports is {system.ports!r}; ports go from 1 to 65535")
+    if system.network not in NETWORKS:
+        raise BadInput(f"--system: {name}.network: {not_one_of(str(system.network), NETWORKS)}")
     if any(map(_is_outside, system.files)):
         raise BadInput(
             f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
@@ -225,6 +263,10 @@ def _require_complete(system: System) -> None:
             raise BadInput(
                 f"--system: {name}.log_alarms: {pattern!r} is not a regular expression: {error}"
             ) from error
+
+
+def _is_port(number: object) -> bool:
+    return isinstance(number, int) and 0 < number < 1 << 16
 
 
 def _is_outside(glob: str) -> bool:

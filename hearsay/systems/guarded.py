@@ -22,6 +22,7 @@ from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.first_calls import FirstCalls
+from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, Damage, System
 from hearsay.systems.user_code import UserLoop, UserThread, run_here
@@ -54,8 +55,13 @@ class GuardedSystem:
         oddities_sent: The unusual kinds of values in calls so far, which answers may hold too.
     """
 
-    def __init__(self, system: System) -> None:
+    def __init__(
+        self, system: System, own_host: Host | None = None, clients_host: Host | None = None
+    ) -> None:
+        """Guard ``system``; in a network of hosts, its methods and its clients have one each."""
         self.system: Final = system
+        self._own_host = own_host
+        self._clients_host = clients_host
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
@@ -160,7 +166,7 @@ class GuardedSystem:
             Raised: ``System.connect`` raised, or returned something that is not a client.
         """
         method: Callable[..., Any] = self.system.connect
-        client = await self.run(method, node, thread=thread)
+        client = await self.run_client(method, node, thread=thread)
         if not (
             callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))
         ):
@@ -247,6 +253,19 @@ class GuardedSystem:
         Raises:
             Raised: The function raised any exception.
         """
+        with on(self._own_host):
+            return await self._run(function, arguments, thread)
+
+    async def run_client(
+        self, function: Callable[..., Any], *arguments: object, thread: UserThread
+    ) -> Any:
+        """Do as ``run`` for the code of a client, whose traffic suffers the faults of links."""
+        with on(self._clients_host):
+            return await self._run(function, arguments, thread)
+
+    async def _run(
+        self, function: Callable[..., Any], arguments: Sequence[object], thread: UserThread | None
+    ) -> Any:
         if self.system.never_blocks:
             return await run_here(function, *arguments)
         assert self._loop is not None, "open comes first"

@@ -15,6 +15,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.faults.failpoints import Failpoints
 from hearsay.systems.faults.power.supply import PowerSupply
 from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
 
@@ -29,6 +30,8 @@ class Member:
         process: ChildProcess | None = None,
         command: Sequence[str] = (),
         supply: PowerSupply | None = None,
+        *,
+        host: Host | None = None,
     ) -> None:
         """Represent ``node``; if Hearsay runs it as ``process``, ``command`` is its first one."""
         self.node = node
@@ -37,6 +40,7 @@ class Member:
         self._guarded = guarded
         self._command = command
         self._supply = supply
+        self._host = host
         self._is_down = False
         self._is_paused = False
 
@@ -64,7 +68,8 @@ class Member:
                     self._command = await self._guarded.command(now)
                 if self._supply is not None:
                     await asyncio.to_thread(self._supply.wake)
-                await self.process.start("--command", json.dumps(self._command))
+                with on(self._host):
+                    await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
 
     async def kill(self) -> None:

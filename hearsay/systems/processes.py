@@ -1,4 +1,4 @@
-"""Run a system, or reach it where it already runs, with a proxy on every link."""
+"""Run a system, or reach it where it already runs, with the harness on every link."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from hearsay.histories.op import ProcessId
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
@@ -26,8 +25,7 @@ from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death, describe
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
-from hearsay.system_under_test.processes.openers import Openers
-from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
@@ -38,12 +36,15 @@ from hearsay.systems.faults.machines import Machines
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.operator import Operator
 from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.hosts.host import HARNESS, on
+from hearsay.systems.hosts.network import Hosts
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.launching import hand_over, process_of, require_launched
-from hearsay.systems.links import Proxied
+from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
+from hearsay.systems.network import Proxies
 from hearsay.systems.roles import nodes_by_role
 from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import deadline_after, pause
@@ -67,7 +68,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 
-class SystemRunner(Proxied, Machines, Operator):
+class SystemRunner(Linked, Machines, Operator):
     """A running ``System``, with the means to inject faults into its nodes and links."""
 
     def __init__(
@@ -82,7 +83,7 @@ class SystemRunner(Proxied, Machines, Operator):
         faults: Collection[Fault] = (),
         libfaketime: Path | None = None,
     ) -> None:
-        """Reserve ports and make proxies, without starting anything.
+        """Make the network, without starting anything.
 
         Args:
             system: The user's description of the system.
@@ -108,7 +109,12 @@ class SystemRunner(Proxied, Machines, Operator):
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        self.guarded = GuardedSystem(system)
+        self._network = (
+            Hosts(self.nodes, system.ports, rng)
+            if system.network == "hosts"
+            else Proxies(system, self.nodes, rng, self._first_processes)
+        )
+        self.guarded = GuardedSystem(system, *map(self._network.host, (HARNESS, CLIENTS)))
         self._directory = directory
         self._roles = nodes_by_role(system)
         served = [node for role in system.client_roles for node in self._roles[role]]
@@ -116,7 +122,6 @@ class SystemRunner(Proxied, Machines, Operator):
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
-        self._messages = system.messages
         self._clocks = FakeClocks(libfaketime)
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms)
@@ -128,7 +133,7 @@ class SystemRunner(Proxied, Machines, Operator):
         self._disks = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
-        self._bypasses = Bypasses(self._first_processes)
+        self._bypasses = Bypasses(dict if system.network == "hosts" else self._first_processes)
         self._firewall = Firewall(self.guarded, lambda: self._direct)
         self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
@@ -137,21 +142,6 @@ class SystemRunner(Proxied, Machines, Operator):
         self._logging = ExitStack()
         self._is_set_up = False
         self._early_death: Death | None = None
-        self._ports = {
-            node: {service: ReservedPort() for service in self._services} for node in self.nodes
-        }
-        try:
-            self._proxies = ProxyLayer(
-                self.nodes,
-                rng,
-                None if isinstance(system.messages, str) else system.messages,
-                services=self._services,
-                opener=Openers(self._first_processes),
-                has_lines=system.messages == "lines",
-            )
-        except BaseException:
-            self._release_ports()
-            raise
 
     async def __aenter__(self) -> Self:
         try:
@@ -195,12 +185,7 @@ class SystemRunner(Proxied, Machines, Operator):
                 supply.close()
             await self.guarded.close()
             self._logging.close()
-            self._proxies.close()
-            self._release_ports()
-
-    def _release_ports(self) -> None:
-        for port in itertools.chain.from_iterable(each.values() for each in self._ports.values()):
-            port.close()
+            self._network.close()
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         if self._firewall.handles(links, condition):
@@ -221,7 +206,7 @@ class SystemRunner(Proxied, Machines, Operator):
         return await super().heal()
 
     def client(self, process: ProcessId, contact: int) -> RoutedClient:
-        """Return a client that reaches the nodes through their proxies.
+        """Return a client that reaches the nodes through the network.
 
         By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
         all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
@@ -400,10 +385,10 @@ class SystemRunner(Proxied, Machines, Operator):
 
     async def pause(self, node: NodeId) -> None:
         await self._members[node].pause()
-        self._proxies.expect_silence(node)
+        self._network.links.expect_silence(node)
 
     async def resume(self, node: NodeId) -> bool | None:
-        silent = self._proxies.was_silent(node)
+        silent = self._network.links.was_silent(node)
         await self._members[node].resume()
         return silent
 
@@ -472,11 +457,15 @@ class SystemRunner(Proxied, Machines, Operator):
             return str(error)
 
     async def _unconnected(self, node: NodeId) -> str | None:
-        """Return why a direct connection to the first port of ``node`` fails, or ``None``."""
+        """Return why the first port of ``node`` is not open, or ``None`` if it is."""
         at = self._members[node].node
+        with on(host := self._network.host(node)):
+            if host is not None and takes_datagrams(at.host, at.port()):
+                return None
         try:
-            async with asyncio.timeout(CONNECT_MAX_S):
-                _, writer = await asyncio.open_connection(at.host, at.port())
+            with on(self._network.host(HARNESS)):
+                async with asyncio.timeout(CONNECT_MAX_S):
+                    _, writer = await asyncio.open_connection(at.host, at.port())
         except OSError as error:
             if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
                 raise
@@ -519,43 +508,40 @@ class SystemRunner(Proxied, Machines, Operator):
         return tuple(self._members[node].node for node in self.nodes)
 
     def _seen(self, node: NodeId, process: ProcessId) -> Node:
-        """Return ``node`` as clients see it: with the host and ports of its proxies."""
-        ports = {
-            service: self._proxies.address(CLIENTS, node, service)[1] for service in self._services
-        }
-        peers: dict[str, str] = {
-            peer: self._route(CLIENTS, peer) for peer in self.nodes if peer != node
-        }
-        at = self._members[node].node
-        return replace(at, host=LOOPBACK, ports=ports, peers=peers, process=process)
+        """Return ``node`` as clients see it, which may be with the host and ports of proxies."""
+        ways = {name: self._network.address(CLIENTS, node, name) for name in self._services}
+        at, (host, _) = self._members[node].node, ways[self._services[0]]
+        ports = {service: port for service, (_, port) in ways.items()}
+        return replace(
+            at, host=host, ports=ports, peers=self._peers(CLIENTS, node), process=process
+        )
 
     def _planned(self, node: NodeId) -> Node:
         """Build the user's ``Node`` object for this node ID, with the ports reserved for it."""
-        ports = {
-            service: int(port.address.rpartition(":")[2])
-            for service, port in self._ports[node].items()
-        }
+        listeners = {service: self._network.listener(node, service) for service in self._services}
         members: dict[str, Mapping[str, str]] = {
-            member: {service: self._shared(member, service) for service in self._services}
+            member: {service: self._route(None, member, service) for service in self._services}
             for member in self.nodes
-        }
-        peers: dict[str, str] = {
-            peer: self._route(node, peer) for peer in self.nodes if peer != node
         }
         return Node(
             name=node,
-            ports=ports,
+            host=listeners[self._services[0]][0],
+            ports={service: port for service, (_, port) in listeners.items()},
             directory=(self._directory / node).resolve(),
             members=members,
-            peers=peers,
+            peers=self._peers(node, node),
             user=self.guarded.system.user if os.geteuid() == 0 else None,
             workload=self._workload,
             role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
             roles=self._roles,
         )
 
-    def _shared(self, node: str, service: str) -> str:
-        host, port = self._proxies.shared_address(node, service)
+    def _peers(self, source: str, but: str) -> dict[str, str]:
+        first = self._services[0]
+        return {peer: self._route(source, peer, first) for peer in self.nodes if peer != but}
+
+    def _route(self, source: str | None, target: str, service: str) -> str:
+        host, port = self._network.address(source, target, service)
         return f"{host}:{port}"
 
     async def _describe(self, name: NodeId) -> None:
@@ -567,8 +553,8 @@ class SystemRunner(Proxied, Machines, Operator):
                 hand_over(node.directory, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
             process = process_of(node, self._environment(node), self._died, self._supervise(node))
-            supply = self._supplies.get(name)
-            self._members[name] = Member(self.guarded, node, process, command, supply)
+            supply, own = self._supplies.get(name), self._network.host(name)
+            self._members[name] = Member(self.guarded, node, process, command, supply, host=own)
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"
@@ -578,8 +564,7 @@ class SystemRunner(Proxied, Machines, Operator):
             self._members[name] = Member(self.guarded, node)
         # The proxies lead to these ports even while the node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
-        for service, port in node.ports.items():
-            self._proxies.retarget(name, node.host, port, service)
+        self._network.plug_in(node)
 
     def _environment(self, node: Node) -> Mapping[str, str]:
         """Return the environment variables that a node gets in addition to the inherited ones."""

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
 from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
+from hearsay.systems.hosts.host import follow_tasks, from_here
 from hearsay.wall_clock import pause
 
 Answer = TypeVar("Answer")
@@ -79,7 +80,7 @@ class UserThread:
             with suppress(RuntimeError):  # The run is over, and so is its event loop.
                 loop.call_soon_threadsafe(tell, answer)
 
-        self._work.put(work)
+        self._work.put(from_here(work))
         if self._thread is None:
             self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
             self._thread.start()
@@ -102,6 +103,7 @@ class UserLoop:
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
+        follow_tasks(self._loop)
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_over = False
         self._tasks: set[asyncio.Task[object]] = set()

@@ -16,6 +16,16 @@ _PIDFD_OPEN: Final = 434
 _MFD_CLOEXEC: Final = 1
 _TGKILL: Final = {"x86_64": 234, "aarch64": 131}
 
+# The kinds of namespaces, for ``unshare``.
+NEW_MOUNT, NEW_UTS, NEW_IPC = 0x20000, 0x4000000, 0x8000000
+NEW_USER, NEW_PID, NEW_NET = 0x10000000, 0x20000000, 0x40000000
+# The flags of ``mount``.
+BIND: Final = 0x1000
+INERT: Final = 0xE
+"""No devices, no programs and no set-user-ID: a machine may allow a new /proc only like this."""
+ALL_PRIVATE: Final = 0x44000
+"""Later mounts at or below the target are not passed on to other namespaces."""
+
 
 def memfd_create(name: str) -> int:
     """Create an empty file in memory, and return its descriptor; raise ``OSError`` on failure."""
@@ -40,6 +50,21 @@ def tgkill(pid: int, thread: int, number: int) -> None:
     """Send a signal to one thread, on x86-64 and arm64; raise ``OSError`` if it has ended."""
     if (call := _TGKILL.get(os.uname().machine)) is not None:
         call_libc("syscall", call, pid, thread, number)
+
+
+def unshare(namespaces: int) -> None:
+    """Move this thread into new namespaces of these kinds; raise ``OSError`` on failure."""
+    call_libc("unshare", namespaces)
+
+
+def setns(namespace: int) -> None:
+    """Move this thread into the namespace of a descriptor; raise ``OSError`` on failure."""
+    call_libc("setns", namespace, 0)
+
+
+def mount(source: str, target: str, kind: str = "", flags: int = 0) -> None:
+    """Mount a file system, as mount(2) does; raise ``OSError`` on failure."""
+    call_libc("mount", *map(os.fsencode, (source, target, kind)), flags, 0)
 
 
 def call_libc(function: str, *arguments: int | bytes) -> int:

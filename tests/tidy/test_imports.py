@@ -55,7 +55,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"}
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
-    BUNDLED: {*PUBLIC, "psycopg", "pymysql", "redis"},
+    BUNDLED: {*PUBLIC, "psycopg", "pymongo", "pymysql", "redis"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").glob("*.py")},
     "hearsay.kernel_cache": {"numba"},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},

@@ -143,7 +143,7 @@ class Etcd(System):
         return "linearizable" if self.reads == "linearizable" else "monotonic-reads"
 
     def command(self, node: Node) -> list[str]:
-        client, peer = (f"http://127.0.0.1:{node.port(port)}" for port in self.ports)
+        client, peer = (f"http://{node.host}:{node.port(port)}" for port in self.ports)
         members = {name: f"http://{node.address_of(name, 'peer')}" for name in node.members}
         return [
             find_program("etcd", package="etcd-server"),

@@ -101,7 +101,7 @@ class MariaDB(System):
             *(find_program("mariadbd", package="mariadb-server"), "--no-defaults"),
             *(f"--datadir={data}", f"--init-file={schema}"),
             "--socket=socket",  # Relative to --datadir: an absolute path may be too long.
-            *(f"--port={node.port()}", "--bind-address=127.0.0.1", "--skip-name-resolve"),
+            *(f"--port={node.port()}", f"--bind-address={node.host}", "--skip-name-resolve"),
             *("--innodb-lock-wait-timeout=1", f"--transaction-isolation={self.isolation.upper()}"),
         ]
 

@@ -112,7 +112,7 @@ class Postgres(System):
     def command(self, node: Node) -> list[str]:
         data = node.directory / "data"
         server = [find_program("postgres", package="postgresql"), "-D", str(data)]
-        server += ["-p", str(node.port()), "-h", "127.0.0.1", "-k", ""]
+        server += ["-p", str(node.port()), "-h", node.host, "-k", ""]
         # Keep enough WAL for a replica that was cut off, and let the replica retry quickly.
         server += ["-c", "wal_keep_size=1GB", "-c", "wal_retrieve_retry_interval=100ms"]
         # After a crash, sync the file system at once, and not a thousand files one by one.
@@ -124,6 +124,8 @@ class Postgres(System):
             initdb = find_program("initdb", package="postgresql")
             if not node.starts:
                 node.run(initdb, "-D", data, "-Upostgres", "-Atrust", "-EUTF8", "--no-locale", "-N")
+                with (data / "pg_hba.conf").open("a") as rules:  # Other hosts may connect, too.
+                    rules.write("host all,replication all samenet trust\n")
             return server
         copy = find_program("pg_basebackup", package="postgresql")
         primary = f"postgresql://postgres@{self.primary_of(node)}"

@@ -9,7 +9,6 @@ a master refuses writes while it has no replica, so fewer writes are lost.
 
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import Any, Literal
 
 import redis
@@ -102,18 +101,18 @@ class RedisWithSentinel(System):
         _, port = node.address_of(node.name, "redis").split(":")
         _, sentinel_port = node.address_of(node.name, "sentinel").split(":")
         write(
-            node.directory / "redis.conf",
+            *(node, "redis.conf"),
             f"port {node.port('redis')}",
             *("appendonly yes", f"appendfsync {self.appendfsync}", "repl-diskless-sync-delay 0"),
             *("repl-timeout 5", "repl-ping-replica-period 1"),
-            *("replica-announce-ip 127.0.0.1", f"replica-announce-port {port}"),
+            *(f"replica-announce-ip {node.host}", f"replica-announce-port {port}"),
             *(f"min-replicas-to-write {self.copies}", "min-replicas-max-lag 2"),
             *([f"replicaof {master}"] if node.name != first else []),
         )
         write(
-            node.directory / "sentinel.conf",
+            *(node, "sentinel.conf"),
             f"port {node.port('sentinel')}",
-            *("sentinel announce-ip 127.0.0.1", f"sentinel announce-port {sentinel_port}"),
+            *(f"sentinel announce-ip {node.host}", f"sentinel announce-port {sentinel_port}"),
             f"sentinel monitor hearsay {master} {1 + len(node.members) // 2}",
             *(f"sentinel known-replica hearsay {replica}" for replica in replicas),
             "sentinel down-after-milliseconds hearsay 1000",
@@ -127,14 +126,16 @@ class RedisWithSentinel(System):
     def leader(self, nodes: Sequence[Node]) -> Node | None:
         for node in nodes:
             with suppress(redis.exceptions.RedisError):
-                server = redis.Redis(port=node.port(), socket_timeout=1)
+                server = redis.Redis(node.host, node.port(), socket_timeout=1)
                 if server.info("replication")["role"] == "master":
                     return node
         return None
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         """Say what is amiss, until all nodes follow one master and Sentinels know each other."""
-        roles = {node.name: redis.Redis(port=node.port()).info("replication") for node in nodes}
+        roles = {
+            node.name: redis.Redis(node.host, node.port()).info("replication") for node in nodes
+        }
         masters = [name for name, role in roles.items() if role["role"] == "master"]
         if len(masters) != 1:
             return f"there are {len(masters)} masters"
@@ -142,15 +143,16 @@ class RedisWithSentinel(System):
             if name not in masters and role["master_link_status"] != "up":
                 return f"{name} does not replicate from {masters[0]}"
         for node in nodes:
-            sentinel: Any = redis.Redis(port=node.port("sentinel"))
+            sentinel: Any = redis.Redis(node.host, node.port("sentinel"))
             known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
             if len(known) < len(nodes) - 1:
                 return f"the Sentinel of {node.name} knows only {len(known)} other Sentinels"
         return None
 
 
-def write(file: Path, *lines: str) -> None:
-    file.write_text("\n".join(("bind 127.0.0.1", *lines, "")))
+def write(node: Node, file: str, *lines: str) -> None:
+    everywhere = (f"bind {node.host}", "protected-mode no")
+    (node.directory / file).write_text("\n".join((*everywhere, *lines, "")))
 
 
 system = RedisWithSentinel()

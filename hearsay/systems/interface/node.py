@@ -23,7 +23,8 @@ class Node:
 
     Attributes:
         name: "n0", "n1" ...
-        host: The host of its ports; 127.0.0.1 unless your system runs elsewhere.
+        host: The host of its ports; 127.0.0.1 unless the node has a host of its own
+            (``System.network``) or runs elsewhere.
         ports: The numbers of its ports by their names; see ``port``.
         members: Maps the name of every node, this one included, to its addresses by port name; see
             ``address_of``.
@@ -80,7 +81,7 @@ class Node:
         """Return the address at which any node can reach ``member``, such as "127.0.0.1:4711".
 
         The address leads through Hearsay's proxies, which detect the connecting node, so that each
-        link can be cut separately.
+        link can be cut separately.  In a network of hosts, it is simply the member's own.
 
         Args:
             member: The name of any node, this one included.

@@ -11,7 +11,7 @@ _PLACES: Final = ("usr/lib/postgresql/*/bin", "usr/local/sbin", "usr/sbin")
 """Globs for folders that are often not on PATH. Matches are tried in descending order of name."""
 
 
-def find_program(name: str, *, package: str) -> str:
+def find_program(name: str, *, package: str, installer: str = "apt install") -> str:
     """Return the path of the program ``name``, for ``System.command``.
 
     Besides PATH, this searches the folders where Debian keeps servers.
@@ -19,6 +19,7 @@ def find_program(name: str, *, package: str) -> str:
     Args:
         name: The program: "etcd".
         package: The Debian package that has it: "etcd-server".  The error names it.
+        installer: The command that installs ``package``, if Debian does not have it.
 
     Raises:
         FileNotFoundError: The program is not installed.
@@ -28,5 +29,5 @@ def find_program(name: str, *, package: str) -> str:
     path = os.pathsep.join((os.environ.get("PATH", os.defpath), *folders))
     program = shutil.which(name, path=path)
     if program is None:
-        raise FileNotFoundError(f"{name} is not installed; try: apt install {package}")
+        raise FileNotFoundError(f"{name} is not installed; try: {installer} {package}")
     return program

@@ -99,8 +99,12 @@ class System(abc.ABC):
     ``hearsay run --system store.py --set sync=no`` changes it before any method is called.
 
     Attributes:
+        network: How nodes reach each other, unless a run names ``--network``.  With "proxies" they
+            share 127.0.0.1, and must use the addresses that Hearsay gives them.  With "hosts" each
+            has its own address and host name, may tell them to anybody, and may use UDP.
         ports: The names of the ports that each node needs, such as ("client", "peer"); clients use
-            the first.  ``node.port("peer")`` returns a port's number.
+            the first.  ``node.port("peer")`` returns a port's number.  For hosts, a mapping can
+            fix the numbers: ``{"client": 27017}``.
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
         refusals: Client errors that mean that a call certainly took no effect and never will, such
@@ -152,7 +156,8 @@ class System(abc.ABC):
         default_nodes: The number of nodes unless a run names ``--nodes``.
     """
 
-    ports: Sequence[str] = ("client",)
+    network: str = "proxies"
+    ports: Sequence[str] | Mapping[str, int] = ("client",)
     user: str | None = None
     log_alarms: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
@@ -219,7 +224,7 @@ class System(abc.ABC):
     def connect(self, node: Node) -> Client | Awaitable[Client]:
         """Return a new client of ``node``, connected to ``node.host`` and ``node.port()``.
 
-        That address belongs to a proxy in front of the node.  If this method raises an error of
+        Faults of the clients' links hit that address.  If this method raises an error of
         your client library or of the network, nothing was sent, and the call that needed the client
         has failed.  A call that takes longer than ``--timeout``, connecting included, is
         indeterminate; but connecting then goes on for up to ``connect_timeout_s``, and later calls
@@ -231,7 +236,7 @@ class System(abc.ABC):
 
         Hearsay asks repeatedly until every node is ready, before the run begins and after all
         faults are healed.  Unless you override it, a node is ready when its first port accepts
-        connections.
+        connections or, on a host, datagrams.
         """
         del node
         return True

@@ -17,6 +17,7 @@ from hearsay.systems.interface.settings import with_settings
 LINES_MAX = 175
 DRIVERS = {
     "mariadb": "pymysql",
+    "mongodb": "pymongo",
     "postgres": "psycopg",
     "postgres_failover": "psycopg",
     "redis": "redis",
@@ -25,6 +26,7 @@ PACKAGES = {
     "etcd": "etcd-server",
     "etcd_lock": "etcd-server",
     "mariadb": "mariadb-server",
+    "mongodb": "mongodb",
     "postgres": "postgresql",
     "postgres_failover": "postgresql",
     "redis": "redis-server",
@@ -55,7 +57,7 @@ def test_a_system_names_what_is_not_installed(
         return
     monkeypatch.setenv("PATH", "")
     monkeypatch.setattr(programs, "_PLACES", ())
-    with pytest.raises(Raised, match=f"apt install {PACKAGES[name]}") as raised:
+    with pytest.raises(Raised, match=f"(apt install|conda-forge) {PACKAGES[name]}") as raised:
         in_time(load_system(name).command, node(tmp_path), seconds=5)
     # The error points to a line of the system's file, even though that file is part of Hearsay.
     assert f"bundled/{name.partition('_')[0]}.py:" in str(raised.value)

@@ -6,6 +6,9 @@ cannot take effect if the nodes have never used the proxies, so imposing it rais
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from typing import cast
+
 import pytest
 
 from hearsay.nemesis import layer
@@ -13,7 +16,8 @@ from hearsay.nemesis.errors import CannotBite
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import CLIENTS, Link
-from hearsay.systems.links import Proxied
+from hearsay.systems.links import Linked
+from hearsay.systems.network import Network
 from tests.nemesis.proxy.cluster import Cluster
 from tests.nemesis.proxy.conftest import cluster
 
@@ -22,10 +26,9 @@ __all__ = ["cluster"]
 AB = Link("a", "b")
 
 
-class System(Proxied):
+class System(Linked):
     def __init__(self, layer: ProxyLayer) -> None:
-        self._proxies = layer
-        self._messages = None
+        self._network = cast("Network", SimpleNamespace(links=layer))
 
 
 async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:

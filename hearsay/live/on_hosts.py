@@ -1,0 +1,42 @@
+"""Make a live run in the namespaces that hosts need, and watch it from outside."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from hearsay.driver.driver import Phase
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.journal import decode_event, encode_event
+from hearsay.histories.op import Nanos
+from hearsay.live.executor import Watcher
+from hearsay.systems.hosts.isolation import Tell, isolated
+
+Answer = TypeVar("Answer")
+
+
+def run_isolated(
+    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher
+) -> Answer:
+    """Return the result of ``live``, run in a child process; ``watcher`` is called in this one."""
+
+    def hear(news: bytes | tuple[Phase, Nanos]) -> None:
+        if isinstance(news, bytes):
+            watcher.saw(decode_event(news))
+        else:
+            watcher.enter_phase(*news)
+
+    return isolated(lambda tell: asyncio.run(live(_Reporter(tell))), hear)
+
+
+@dataclass(frozen=True, slots=True)
+class _Reporter:
+    tell: Tell
+
+    def saw(self, event: Event) -> None:
+        self.tell(encode_event(event))  # Not every class of a user's calls can be pickled.
+
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
+        self.tell((phase, over))

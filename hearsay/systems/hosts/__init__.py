@@ -1,0 +1,1 @@
+"""A host for each node: Linux namespaces, joined by the packet switch."""
