@@ -275,23 +275,17 @@ _CRASH: Final = (
     CrashAt(Follower(), Moment.PERSISTED, 2),
     CrashAt(AnyNode(), Moment.ANY, 25),
 )
-_CRASH_AT_CALLS: Final = (
-    *(
-        FaultSeries(
-            faults=(
-                CrashAt(whom, Moment.BEFORE_WRITE, count),
-                CrashAt(whom, moment, count),
-            ),
-            period_ns=1_200 * MS,
-            held_ns=400 * MS,
-        )
-        for whom, moment, count in (
-            (Leader(), Moment.BEFORE_SYNC, 1),
-            (Leader(), Moment.AFTER_WRITE, 3),
-            (AnyNode(), Moment.AFTER_SYNC, 2),
-            (AnyNode(), Moment.ANY, 5),
-        )
-    ),
+_CRASH_AT_CALLS: Final = tuple(
+    FaultSeries(faults=pair, period_ns=2_400 * MS, held_ns=600 * MS)
+    for pair in (
+        # A crash before a write is the only one that loses data without a loss of power.
+        (CrashAt(Leader(), Moment.BEFORE_WRITE), CrashAt(Leader(), Moment.AFTER_SYNC)),
+        (CrashAt(Leader(), Moment.BEFORE_WRITE, 2), CrashAt(AnyNode(), Moment.BEFORE_SYNC, 2)),
+        (CrashAt(AnyNode(), Moment.BEFORE_WRITE), CrashAt(Leader(), Moment.AFTER_WRITE)),
+        (CrashAt(Leader(), Moment.BEFORE_WRITE, 3), CrashAt(AnyNode(), Moment.ANY, 4)),
+        (CrashAt(AnyNode(), Moment.BEFORE_WRITE, 2), CrashAt(Leader(), Moment.ANY, 3)),
+        (CrashAt(Leader(), Moment.BEFORE_RENAME), CrashAt(AnyNode(), Moment.AFTER_RENAME)),
+    )
 )
 _OUTAGE: Final = (Kill(All()), Terminate(All()), Pause(All()), LosePower(All()))
 

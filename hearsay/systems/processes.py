@@ -293,14 +293,28 @@ class SystemRunner(Linked, Machines, Operator):
             ProcessFailed: A node does not start.
             UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
         """
+        has_crashed = any(node in self._crashes and not self._runs(node) for node in nodes)
         with self._clocks.starting(nodes, is_first=not self._is_set_up):
             await self._start_side_by_side(nodes)
         if self._is_set_up and len(self.nodes) == 1:
-            over = deadline_after(RECOVERY_MAX_S)
-            while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
-                await pause(POLL_INTERVAL_S)
+            await self._await_recovery(self.nodes[0], keeps_clients_out=has_crashed)
         if self._clocks.library is not None:
             await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
+
+    async def _await_recovery(self, node: NodeId, *, keeps_clients_out: bool) -> None:
+        """Wait until the only node is ready, or down again.
+
+        Writes that queue up meanwhile overtake reads, and so hide what a crash has lost.
+        """
+        if keeps_clients_out:
+            self._serving.discard(node)
+        over = deadline_after(RECOVERY_MAX_S)
+        try:
+            while self._runs(node) and await self._unready(node) and not over():
+                await pause(POLL_INTERVAL_S)
+        finally:
+            if self._runs(node):
+                self._serving.add(node)
 
     async def _start_side_by_side(self, nodes: Sequence[NodeId]) -> None:
         for node in nodes:
