@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
+
+USE_HOSTS: Final = 'give each node a host of its own, with network = "hosts" or --network hosts'
+"""The remedy for traffic that proxies cannot carry, or never see."""
 
 
 class NemesisError(Exception):
@@ -51,3 +55,7 @@ class UnknownFault(ImpossiblePlan):
 
 class ProxyUnavailable(NemesisError):
     """The operating system refused to open a listening socket for a proxy."""
+
+
+class NeedsHosts(NemesisError):
+    """The system has sent a datagram to a proxy, which carries only TCP."""

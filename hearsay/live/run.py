@@ -22,7 +22,7 @@ from hearsay.live.loop_errors import LoopErrors
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
-from hearsay.nemesis.errors import ProxyUnavailable, UnsupportedFault
+from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable, UnsupportedFault
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.inject import check_supported
 from hearsay.nemesis.schedule import Schedule
@@ -122,6 +122,8 @@ async def run_live(
         running.guarded.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
+    except NeedsHosts as error:
+        raise BadInput(f"--system: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     seal(run)

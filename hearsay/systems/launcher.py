@@ -27,7 +27,7 @@ from typing import Final
 from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
 from hearsay.system_under_test.processes.owner import as_user, read_as_owner
-from hearsay.system_under_test.processes.ports import LOOPBACK, takes_datagrams
+from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.supervisor.hand_over import submit
 
 POLL_INTERVAL_MS: Final = 20
@@ -150,8 +150,7 @@ def _is_served(address: tuple[str, int]) -> bool:
     try:
         socket.create_connection(address, timeout=CONNECT_TIMEOUT_S).close()
     except OSError:
-        # On loopback, a UDP port of this number may be any program's.
-        return address[0] != LOOPBACK and takes_datagrams(*address)
+        return takes_datagrams(*address)
     return True
 
 

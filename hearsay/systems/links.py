@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from hearsay.nemesis.errors import CannotBite
+from hearsay.nemesis.errors import USE_HOSTS, CannotBite
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.systems.network import Network
@@ -30,9 +30,10 @@ class Linked:
         """
         between_nodes = all(CLIENTS not in {link.source, link.target} for link in links)
         if between_nodes and not self._network.links.carries_peers:
+            otherwise = f"; or else {USE_HOSTS}" if self._network.host(CLIENTS) is None else ""
             raise CannotBite(
                 "no node has ever reached another one through Hearsay's network; the system must"
-                " use the addresses of Node.address_of() or Node.peers"
+                f" use the addresses of Node.address_of() or Node.peers{otherwise}"
             )
         await self._network.links.impose(links, condition)
 

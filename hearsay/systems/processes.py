@@ -474,7 +474,9 @@ class SystemRunner(Linked, Machines, Operator):
         """Return why the first port of ``node`` is not open, or ``None`` if it is."""
         at = self._members[node].node
         with on(host := self._network.host(node)):
-            if host is not None and takes_datagrams(at.host, at.port()):
+            # On loopback any program may have this port for UDP, so it cannot disprove a kill.
+            is_own = host is not None or node in self._first_processes()
+            if is_own and takes_datagrams(at.host, at.port()):
                 return None
         try:
             with on(self._network.host(HARNESS)):

@@ -106,7 +106,7 @@ class ProxyLayer(LinkLayer):
         alone = Link(node, node)
         self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
         admit = partial(self._admit, node, service)
-        self._shared[node, service] = Listener(f"{service} of {node}", admit)
+        self._shared[node, service] = Listener(f"the port {service!r} of {node}", admit)
 
     def _admit(self, target: str, service: str, accepted: socket.socket) -> None:
         assert self._opener is not None

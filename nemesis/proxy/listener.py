@@ -6,9 +6,10 @@ import asyncio
 import errno
 import socket
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
-from hearsay.nemesis.errors import ProxyUnavailable
+from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.proxy.connection import Address
 
 LOOPBACK: Final = "127.0.0.1"
@@ -20,10 +21,11 @@ OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, 
 class Listener:
     """Listens on a free port of loopback and hands every accepted socket to ``admit``.
 
-    It is bound to the event loop that is running when it is created.
+    It is bound to the event loop that is running when it is created. That loop gets the error
+    ``NeedsHosts`` if a datagram arrives at the port.
     """
 
-    def __init__(self, purpose: object, admit: Callable[[socket.socket], None]) -> None:
+    def __init__(self, purpose: str, admit: Callable[[socket.socket], None]) -> None:
         """Start listening immediately; ``purpose`` names the listener in error messages.
 
         Raises:
@@ -40,6 +42,11 @@ class Listener:
         self._socket.setblocking(False)
         self.address: Final[Address] = self._socket.getsockname()
         self._loop.add_reader(self._socket, self.accept)
+        self._datagrams: socket.socket | None = None
+        with suppress(OSError):  # Some other program has this port for UDP.
+            self._datagrams = socket.socket(type=socket.SOCK_DGRAM)
+            self._datagrams.bind(self.address)
+            self._loop.add_reader(self._datagrams, self._complain, self._datagrams, purpose)
 
     def accept(self) -> None:
         """Accept all waiting connections and pass them to ``admit``; do nothing once closed."""
@@ -64,6 +71,16 @@ class Listener:
             self._resume.cancel()
         self._loop.remove_reader(self._socket)
         self._socket.close()
+        if self._datagrams is not None:
+            self._loop.remove_reader(self._datagrams)
+            self._datagrams.close()
+
+    def _complain(self, datagrams: socket.socket, purpose: str) -> None:
+        self._loop.remove_reader(datagrams)
+        raise NeedsHosts(
+            f"a UDP datagram was sent to the proxy for {purpose}, but proxies carry only TCP;"
+            f" {USE_HOSTS}"
+        )
 
     def _pause(self) -> None:
         # The socket stays readable while we are out of file descriptors. Without a pause, the event

@@ -50,7 +50,8 @@ class Proxy:
         self._connections: dict[Connection, None] = {}
         self._scratch = memoryview(bytearray(READ_MAX))
         self._closed = False
-        self._listener = Listener(forward.link, self.admit) if listens else None
+        purpose = f"the link from {forward.link.source} to {forward.link.target}"
+        self._listener = Listener(purpose, self.admit) if listens else None
 
     @property
     def address(self) -> Address:

@@ -10,12 +10,14 @@ import socket
 import struct
 from typing import Final
 
-_NEW_LINK, _NEW_ADDRESS = 16, 20
+_NEW_LINK, _NEW_ADDRESS, _NEW_ROUTE = 16, 20, 24
 _ACKNOWLEDGED_REQUEST, _CREATE = 0x5, 0x600
 _UP, _NO_ARP = 0x1, 0x80
 _MAC, _NAME, _KIND_AND_DATA, _NAMESPACE = 1, 3, 18, 28  # The attributes of a link.
 _KIND, _DATA, _PEER = 1, 2, 1
 _REMOTE, _LOCAL = 1, 2  # The attributes of an address.
+_DESTINATION, _THROUGH = 1, 4  # The attributes of a route.
+_MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST = 254, 4, 253, 1
 
 _ONE_MAC: Final = bytes.fromhex("020000000001")
 """All interfaces have this address and do without ARP, so any of them accepts any frame."""
@@ -39,6 +41,16 @@ def add_address(name: str, address: str, reaches: str, prefix_bits: int) -> None
     head = struct.pack("=BBxxI", socket.AF_INET, prefix_bits, socket.if_nametoindex(name))
     local = _attribute(_LOCAL, socket.inet_aton(address))
     _request(_NEW_ADDRESS, head + local + _attribute(_REMOTE, socket.inet_aton(reaches)), _CREATE)
+
+
+def add_route(name: str, reaches: str, prefix_bits: int) -> None:
+    """Send the packets for ``reaches``/``prefix_bits`` through an interface."""
+    kind = _MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST
+    head = struct.pack("=BBxx4B4x", socket.AF_INET, prefix_bits, *kind)
+    through = _attribute(_THROUGH, struct.pack("=I", socket.if_nametoindex(name)))
+    _request(
+        _NEW_ROUTE, head + _attribute(_DESTINATION, socket.inet_aton(reaches)) + through, _CREATE
+    )
 
 
 def _link(name: str, flags: int) -> bytes:

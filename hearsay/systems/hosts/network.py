@@ -82,6 +82,7 @@ class Hosts:
         with on(host):
             netlink.bring_up(_INTERFACE)
             netlink.add_address(_INTERFACE, address, address, SUBNET.prefixlen)
+            netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
         return port
 
     def cannot_suffer(self, condition: Condition) -> str | None:

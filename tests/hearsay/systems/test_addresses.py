@@ -97,4 +97,5 @@ async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) ->
             did[peer] = await system.lift([Link("n0", peer)], Refusing())
     assert did["n1"].effect is False
     assert "n0 and n1 were connected past the proxies" in did["n1"].words
+    assert "--network hosts" in did["n1"].words
     assert did["n2"].effect is True

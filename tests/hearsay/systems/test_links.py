@@ -34,7 +34,9 @@ class System(Linked):
 async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:
     system = System(cluster.layer)
     await cluster.connect(CLIENTS, "b")
-    with pytest.raises(CannotBite, match=r"must use the addresses of Node\.address_of"):
+    with pytest.raises(
+        CannotBite, match=r"must use the addresses of Node\.address_of.*--network hosts"
+    ):
         await system.impose([AB], Cut())
     await system.impose([AB, Link(CLIENTS, "b")], Cut())
     await system.heal()

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from hearsay.nemesis.errors import NeedsHosts
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import CLIENTS, Link
@@ -94,3 +95,16 @@ async def test_connection_opened_during_a_cut_does_not_outlive_it(nodes: Nodes) 
     await nodes.layer.lift([Link("a", "b")], Cut())
     await peer.is_reset()
     assert nodes.server.peers == []
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+async def test_a_datagram_to_a_proxy_is_an_error_that_names_the_remedy(*, is_shared: bool) -> None:
+    loop = asyncio.get_running_loop()
+    error: asyncio.Future[None] = loop.create_future()
+    loop.set_exception_handler(lambda _, context: error.set_exception(context["exception"]))
+    async with ProxyLayer(("a", "b"), random.Random(0), opener=lambda _: None) as layer:
+        address = layer.shared_address("b", "") if is_shared else layer.address("a", "b")
+        with socket.socket(type=socket.SOCK_DGRAM) as near:
+            near.sendto(b"hello", address)
+        with pytest.raises(NeedsHosts, match=r'b, but proxies carry only TCP.*network = "hosts"'):
+            await asyncio.wait_for(error, DEADLINE_S)
