@@ -18,9 +18,14 @@ from hearsay.nemesis.kinds import (
     faults_of,
     variants_of,
 )
-from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import WORDS, Role
+from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
 from hearsay.system_under_test.names import NodeId
+
+_NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
+    (LogsLine, ChangesFile), "simulated nodes have neither logs nor files; use 'hearsay run'"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +39,8 @@ class Catalogue:
         is_routine: Returns whether a possible fault is planned unasked. If not, it is planned only
             for a kind that is named, and that has no routine variant.
         means: Returns the name of the means by which a fault is injected.
+        unseen: Why a kind of trigger cannot fire in this system, for each that cannot.
+        log_events: Regular expressions for the lines of its logs that are worth a fault.
     """
 
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
@@ -41,6 +48,8 @@ class Catalogue:
     obstacle: Callable[[Fault], str | None] = lambda _: None
     is_routine: Callable[[Fault], bool] = lambda _: True
     means: Callable[[Fault], str] = lambda _: "the simulator"
+    unseen: Mapping[type[Trigger], str] = field(default_factory=lambda: _NOT_SIMULATED)
+    log_events: Sequence[str] = ()
 
     def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
         """Return the variants of ``kind`` that the system suffers; there is at least one.
@@ -87,8 +96,17 @@ class Catalogue:
     def check(self, schedule: Schedule) -> None:
         """Raise ``MalformedSchedule`` at the first step that the system cannot suffer."""
         for number, step in enumerate(schedule.steps):
-            if (found := self.refusal(step.fault)) is not None:
+            if (found := self.refusal_of_step(step)) is not None:
                 raise MalformedSchedule(f"step {number}: {': '.join(found)}")
+
+    def refusal_of_step(self, step: Timed) -> tuple[str, str] | None:
+        """Return (field name, problem) if the trigger or the fault is impossible, else ``None``."""
+        if step.when is not None and type(step.when) in self.unseen:
+            return (
+                "when.event",
+                f"{step.when.__struct_config__.tag}: {self.unseen[type(step.when)]}",
+            )
+        return self.refusal(step.fault)
 
     def refusal(self, fault: Fault) -> tuple[str, str] | None:
         """Return (field name, problem) if the system cannot suffer ``fault``, else ``None``."""

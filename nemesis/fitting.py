@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
-from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.target import Named
+from hearsay.nemesis.schedule import Schedule, Timed
+from hearsay.nemesis.target import Named, There
 from hearsay.system_under_test.names import NodeId
 
 
@@ -21,9 +21,20 @@ def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:
         MalformedSchedule: The message names the first such step (from 0) and its field.
     """
     for number, step in enumerate(schedule.steps):
-        if (found := misfit(step.fault, nodes)) is not None:
+        if (found := misfit_of_step(step, nodes)) is not None:
             field, problem = found
             raise MalformedSchedule(f"step {number}: {field}: {problem}")
+
+
+def misfit_of_step(step: Timed, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
+    """Return (field name, problem) if the fault or the trigger does not fit, else ``None``."""
+    for node in () if step.when is None else step.when.nodes:
+        if node not in nodes:
+            return "when.nodes", f"{node!r} is not one of {', '.join(nodes)}"
+    for name in step.fault.__struct_fields__ if step.when is None else ():
+        if isinstance(getattr(step.fault, name), There):
+            return name, "'there' is the node of an event, so the fault needs the field 'when'"
+    return misfit(step.fault, nodes)
 
 
 def misfit(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:

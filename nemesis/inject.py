@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from typing import Any, TypeVar, assert_never
 
 from hearsay.nemesis.errors import Missed, UnsupportedFault
-from hearsay.nemesis.fault import Fault, HealAll, LosePower, kind_of
+from hearsay.nemesis.fault import Fault, HealAll, LosePower, Shun, kind_of
 from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
-from hearsay.nemesis.target import NO_SOURCES, ChainRole, Resolved
+from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
 from hearsay.system_under_test.control import (
     Chained,
     Crashable,
@@ -24,6 +24,7 @@ from hearsay.system_under_test.control import (
     Pausable,
     Reconfigurable,
     Skewable,
+    SlowToStart,
     Staffed,
     SystemUnderTest,
     together,
@@ -57,7 +58,11 @@ class Injected:
 
 
 async def inject(
-    fault: Fault, system: SystemUnderTest, rng: random.Random, held: Collection[Injected] = ()
+    fault: Fault,
+    system: SystemUnderTest,
+    rng: random.Random,
+    held: Collection[Injected] = (),
+    there: NodeId | None = None,
 ) -> Injected:
     """Inject ``fault`` into ``system``, and return once it is active.
 
@@ -68,6 +73,7 @@ async def inject(
         system: The system to inject it into.
         rng: Makes the fault's random choices.
         held: The faults that are already active; see ``hearsay.nemesis.outage``.
+        there: The node whose event has fired the fault, if it had a trigger.
 
     Raises:
         NobodyToHit: All targets are down already, or hitting them would leave no majority.
@@ -79,8 +85,11 @@ async def inject(
     check_supported((fault,), system)
     capable: Any = system  # The system has the capabilities that were just checked.
     roles = system.nodes_by_role() if isinstance(system, Staffed) else {}
-    scene = Scene(system.nodes, await system.leader(), rng, await _sources(fault, system), roles)
-    outage = Outage.of((other.fault, other.nodes) for other in held)
+    # Asking for the leader takes time, which a fault at an event does not have.
+    leader = await system.leader() if there is None or _needs_leader(fault) else None
+    scene = Scene(system.nodes, leader, rng, await _sources(fault, system), roles, there)
+    starting = system.starting() if isinstance(system, SlowToStart) else ()
+    outage = Outage.of(((other.fault, other.nodes) for other in held), starting)
     links: frozenset[Link] = frozenset()
     match fault:
         case LinkFault():
@@ -104,6 +113,11 @@ async def inject(
         links=links,
         effect=together(did).effect,
     )
+
+
+def _needs_leader(fault: Fault) -> bool:
+    is_plain = isinstance(getattr(fault, "target", None), There | Named | All)
+    return not is_plain or isinstance(fault, Shun)
 
 
 async def _hit(

@@ -26,10 +26,15 @@ class Outage:
     removed: frozenset[NodeId] = frozenset()
 
     @classmethod
-    def of(cls, held: Iterable[tuple[object, Iterable[NodeId]]]) -> Outage:
-        """Return the outage caused by the active faults, given as (fault, nodes hit) pairs."""
+    def of(
+        cls, held: Iterable[tuple[object, Iterable[NodeId]]], starting: Iterable[NodeId] = ()
+    ) -> Outage:
+        """Return the outage caused by the active faults, given as (fault, nodes hit) pairs.
+
+        The nodes that are still ``starting`` can be hit, but do not count towards a majority.
+        """
         stopped: set[NodeId] = set()
-        silent: set[NodeId] = set()
+        silent = set(starting)
         removed: set[NodeId] = set()
         for fault, nodes in held:
             match fault:

@@ -5,13 +5,16 @@ from __future__ import annotations
 import random
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from typing import get_args
 
 from msgspec.structs import replace
 
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
-from hearsay.nemesis.kinds import FaultSeries, Variant
+from hearsay.nemesis.follow_up import followed_up
+from hearsay.nemesis.kinds import FaultSeries, Variant, faults_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.trigger import Leads, Trigger
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 
@@ -59,6 +62,7 @@ def plan(
     pace: Pace | None = None,
     leader_first: bool = True,
     at_once: int = 1,
+    at_events: bool = False,
     catalogue: Catalogue = STOCK,
 ) -> Schedule:
     """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
@@ -75,6 +79,7 @@ def plan(
         leader_first: True if each kind begins with the variant aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
+        at_events: True if each fault is followed by one that strikes at an event.
         catalogue: The faults that the system suffers.
 
     Raises:
@@ -85,6 +90,8 @@ def plan(
         raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
     if at_once < 1:
         raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
+    if at_events and catalogue.unseen.keys() >= {*get_args(Trigger)}:
+        raise ImpossiblePlan(f"--at-events has no event to wait for: {catalogue.unseen[Leads]}")
     pace = pace or Pace()
     # "lossy" keeps the last place that its former name gave it, so that seeds keep their schedules.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind))
@@ -92,9 +99,13 @@ def plan(
     steps: list[Timed] = []
     for _ in range(at_once if variants else 0):
         decks = [_dealt(rng, known, leader_first=leader_first) for known in variants]
-        steps += _layer(_windows(rng, until_ns, pace), _in_turn(rng, decks), until_ns, pace)
+        windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
+        if at_events:
+            steps += _pairs(rng, windows, dealt, catalogue)
+        else:
+            steps += _layer(windows, dealt, until_ns, pace)
     steps.sort(key=lambda step: step.at_ns)
-    ended_ns = max((step.at_ns + step.duration_ns for step in steps), default=0)
+    ended_ns = max((step.end_ns for step in steps), default=0)
     healed_ns = Nanos(max(ended_ns, until_ns - pace.tail_ns))
     return Schedule(steps=(*steps, heal_at(healed_ns)))
 
@@ -120,6 +131,24 @@ def _layer(
         steps += fitting
         free_ns = coming[-1].at_ns + coming[-1].duration_ns + pace.recovery_ns
     return steps
+
+
+def _pairs(
+    rng: random.Random,
+    windows: Sequence[tuple[int, int]],
+    variants: Iterator[Variant],
+    catalogue: Catalogue,
+) -> Iterator[Timed]:
+    """Yield a fault and its follow-up for every two windows; a series gives one of its faults."""
+    for number in range(0, len(windows), 2):
+        at_ns, duration_ns = windows[number]
+        end_ns = sum(windows[min(number + 1, len(windows) - 1)])
+        if end_ns == at_ns + duration_ns:  # The last window is shared.
+            duration_ns = _whole(duration_ns // 4)
+        first = _steps(next(variants), at_ns, duration_ns)[0]
+        first = replace(first, duration_ns=min(first.duration_ns, duration_ns))
+        second = rng.choice(faults_of([next(variants)]))
+        yield from followed_up(rng, first, second, end_ns - first.end_ns, catalogue)
 
 
 def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:

@@ -13,6 +13,7 @@ from hearsay.histories.cluster.fault_effects import rename_former_kinds
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
+from hearsay.nemesis.trigger import Trigger
 from hearsay.system_under_test.names import Nanos
 
 SCHEMA_VERSION: Final = 1
@@ -20,12 +21,30 @@ STEPS_MAX: Final = 100_000
 TIME_MAX_NS: Final = 7 * 24 * 3600 * 1_000_000_000
 
 
-class Timed(Struct, frozen=True, kw_only=True):
-    """A fault that begins ``at_ns`` after the run's start and is undone after ``duration_ns``."""
+class Timed(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A fault that begins ``at_ns`` after the run's start and is undone after ``duration_ns``.
+
+    With a trigger (``when``), the fault waits for its event from ``at_ns`` on, and begins then.
+    """
 
     at_ns: Nanos
     duration_ns: Nanos
     fault: Fault
+    when: Trigger | None = None
+
+    @property
+    def end_ns(self) -> int:
+        """Return the time by which the fault is over, not counting a wait without a limit."""
+        waiting_ns = 0 if self.when is None else (self.when.within_ns or 0) + self.when.after_ns
+        return self.at_ns + waiting_ns + self.duration_ns
+
+    def repeats(self, before: Timed) -> bool:
+        """Return whether this step waits for the next event after that of the step ``before``."""
+        return self.when is not None and self == before
+
+    def describe(self) -> str:
+        """Return the fault and its trigger in words: "kill that node when a node is restarted"."""
+        return " ".join(part.describe() for part in (self.fault, self.when) if part is not None)
 
 
 class Schedule(Struct, frozen=True, kw_only=True):
@@ -60,14 +79,14 @@ class Schedule(Struct, frozen=True, kw_only=True):
                 raise MalformedSchedule(
                     f"step {number}: duration_ns: {step.duration_ns} is negative"
                 )
-            if step.at_ns + step.duration_ns > TIME_MAX_NS:
+            if step.end_ns > TIME_MAX_NS:
                 field = "at_ns" if step.at_ns > TIME_MAX_NS else "duration_ns"
                 raise MalformedSchedule(
                     f"step {number}: {field}: the fault ends after the limit of {TIME_MAX_NS} ns"
                 )
             self._check_healing(number, step, ended_ns)
             began_ns = step.at_ns
-            ended_ns = max(ended_ns, step.at_ns + step.duration_ns)
+            ended_ns = max(ended_ns, step.end_ns)
 
     def _check_healing(self, number: int, step: Timed, ended_ns: int) -> None:
         last = number == len(self.steps) - 1
@@ -78,6 +97,8 @@ class Schedule(Struct, frozen=True, kw_only=True):
             raise MalformedSchedule(
                 f"step {number}: fault: {rule} (found: {step.fault.describe()})"
             )
+        if last and step.when is not None:
+            raise MalformedSchedule(f"step {number}: when: heal-all cannot wait for an event")
         if last and step.duration_ns:
             raise MalformedSchedule(
                 f"step {number}: duration_ns: {step.duration_ns}, but must be 0 for heal-all"
@@ -155,4 +176,4 @@ def _located(field: Field, problem: str) -> str:
 
 def _line(step: Timed) -> str:
     lasting = f"for {step.duration_ns / 1e9:4.1f} s" if step.duration_ns else " " * 10
-    return f"{step.at_ns / 1e9:6.1f} s  {lasting}  {step.fault.describe()}"
+    return f"{step.at_ns / 1e9:6.1f} s  {lasting}  {step.describe()}"

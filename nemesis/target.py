@@ -9,7 +9,7 @@ from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
 
-from hearsay.nemesis.errors import UnknownNode
+from hearsay.nemesis.errors import NobodyToHit, UnknownNode
 from hearsay.system_under_test.names import NodeId
 
 
@@ -43,6 +43,10 @@ class All(Struct, frozen=True, tag_field="role", tag="all"):
     """A target: every node."""
 
 
+class There(Struct, frozen=True, tag_field="role", tag="there"):
+    """A target: the node at which the event has happened that the fault waited for."""
+
+
 class Role(Struct, frozen=True, tag_field="role", tag="role"):
     """A target: a random node among those to which the system gives the role ``name``."""
 
@@ -63,7 +67,7 @@ class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
 """Roles that depend on which node pulls from which."""
-Target: TypeAlias = Named | Leader | Follower | AnyNode | Minority | All | ChainRole | Role
+Target: TypeAlias = Named | Leader | Follower | AnyNode | Minority | All | There | ChainRole | Role
 
 WORDS: Final[Mapping[str, Target]] = {
     str(target.__struct_config__.tag): target
@@ -73,6 +77,7 @@ WORDS: Final[Mapping[str, Target]] = {
         AnyNode(),
         Minority(),
         All(),
+        There(),
         Puller(),
         Relay(),
         ChainEnd(),
@@ -109,6 +114,8 @@ def resolve(
     leader: NodeId | None,
     rng: random.Random,
     sources: Mapping[NodeId, NodeId] = NO_SOURCES,
+    *,
+    there: NodeId | None = None,
 ) -> Resolved:
     """Return the nodes that ``target`` stands for now.
 
@@ -121,9 +128,11 @@ def resolve(
         leader: The node that leads, if that is known.
         rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
+        there: The node whose event has fired the fault.
 
     Raises:
         UnknownNode: A named node is not among ``nodes``.
+        NobodyToHit: The node of the event is not.
     """
     assert nodes, "a cluster has at least one node"
     match target:
@@ -156,6 +165,10 @@ def resolve(
             return _in_order(rng.sample(nodes, max(1, minority_size(len(nodes)))), nodes)
         case All():
             return Resolved(tuple(nodes))
+        case There():
+            if there is None or there not in nodes:
+                raise NobodyToHit(f"{there} is already out of action")
+            return Resolved((there,))
         case _:
             assert_never(target)
 
@@ -182,6 +195,8 @@ def describe_target(target: Target) -> str:
             return "a random minority"
         case All():
             return "all nodes"
+        case There():
+            return "that node"
         case Puller():
             return "a node that pulls from the leader"
         case Relay():

@@ -10,22 +10,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, get_args
 
 import msgspec
+from msgspec.structs import replace
 
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Custom, Fault, HealAll
-from hearsay.nemesis.fitting import misfit
+from hearsay.nemesis.fitting import misfit_of_step
 from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
+from hearsay.nemesis.trigger import Trigger
 from hearsay.system_under_test.names import Nanos, NodeId
 
 _DURATION: Final = re.compile(r"(?P<count>[+-]?\d+(\.\d+)?) ?(?P<unit>ns|us|ms|s)")
 _UNITS: Final = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
 _LONGEST: Final = f"{TIME_MAX_NS // _UNITS['s'] // 3600} hours"
 _TARGETS: Final = frozenset({"target", "source", "dest"})
-_WHEN: Final = frozenset({"at", "lasts", "every", "times"})
+_WHEN: Final = frozenset({"at", "when", "lasts", "every", "times"})
 
 
 def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Schedule:
@@ -50,7 +52,7 @@ def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Sc
     for number, table in enumerate(tables):
         steps += _Table(table, text, number, catalogue).steps(nodes, STEPS_MAX - len(steps))
     steps.sort(key=lambda step: step.at_ns)
-    ended = max((step.at_ns + step.duration_ns for step in steps), default=0)
+    ended = max((step.end_ns for step in steps), default=0)
     healed = ended
     if "heal_at" in document:
         healed = _duration(document["heal_at"], text, ("heal_at",))
@@ -60,7 +62,15 @@ def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Sc
                 ("heal_at",),
                 f"must not be before {ended / 1e9:g} s, when the last fault ends",
             )
+        steps = [_limited(step, healed) for step in steps]
     return Schedule(steps=(*steps, heal_at(healed)))
+
+
+def _limited(step: Timed, healed_ns: int) -> Timed:
+    """Let a trigger without a limit give up in time for its fault to end by ``healed_ns``."""
+    if step.when is None or step.when.within_ns is not None or step.end_ns == healed_ns:
+        return step
+    return replace(step, when=replace(step.when, within_ns=healed_ns - step.end_ns))
 
 
 class _Table:
@@ -75,25 +85,54 @@ class _Table:
         self._place: Field = ("fault", number)
 
     def steps(self, nodes: Sequence[NodeId], steps_max: int) -> Iterator[Timed]:
-        at, lasts = self._time("at", None), self._time("lasts", 0)
+        when = self._trigger()
+        at, lasts = self._time("at", None if when is None else 0), self._time("lasts", 0)
         every, times = self._time("every", 0), self._table.get("times", 1)
         if not isinstance(times, int) or isinstance(times, bool) or times < 1:
             raise self._wrong("times", f"{times!r} is not a positive whole number")
-        if times > 1 and every <= 0:
+        if times > 1 and every <= 0 and when is None:
             raise self._wrong("times", "needs the field 'every', the time between repetitions")
         if times > steps_max:
             raise self._wrong(
                 "times", f"{times} is too many; a schedule may have at most {STEPS_MAX:,} faults"
             )
-        if at + (times - 1) * every + lasts > TIME_MAX_NS:
+        step = Timed(at_ns=Nanos(at), duration_ns=Nanos(lasts), fault=self._fault(), when=when)
+        if step.end_ns + (times - 1) * every > TIME_MAX_NS:
             raise self._wrong(
                 "times", f"{times}: the last repetition ends after the limit of {_LONGEST}"
             )
-        fault = self._fault()
-        if (found := misfit(fault, nodes) or self._catalogue.refusal(fault)) is not None:
+        if found := misfit_of_step(step, nodes) or self._catalogue.refusal_of_step(step):
             raise self._wrong(*found)
         for number in range(times):
-            yield Timed(at_ns=Nanos(at + number * every), duration_ns=Nanos(lasts), fault=fault)
+            yield replace(step, at_ns=Nanos(at + number * every))
+
+    def _trigger(self) -> Trigger | None:
+        if (given := self._table.get("when")) is None:
+            return None
+        if not isinstance(given, dict):
+            problem = f'{given!r} is not a table; write it like {{event = "log", pattern = "..."}}'
+            raise self._wrong("when", problem)
+        kinds = {kind.__struct_config__.tag: kind for kind in get_args(Trigger)}
+        if (kind := kinds.get(str(given.get("event")))) is None:
+            problem = f"{given['event']!r} is unknown" if "event" in given else "is missing"
+            raise self._wrong("when.event", f"{problem}; choose one of {', '.join(kinds)}")
+        known = {name.removesuffix("_ns"): name for name in ("event", *kind.__struct_fields__)}
+        stored = {}
+        for name, value in given.items():
+            if name not in known:
+                problem = f"unknown field; choose one of {', '.join(sorted(known))}"
+                raise self._wrong(f"when.{name}", problem)
+            place = (*self._place, "when", name)
+            stored[known[name]] = (
+                value if name in known.values() else _duration(value, self._text, place)
+            )
+        try:
+            trigger: Trigger = msgspec.convert(stored, kind)
+        except msgspec.ValidationError as error:
+            where, problem = misfit_of(error)
+            name, problem = (str(where[0]), problem) if where else problem.split(": ", 1)
+            raise self._wrong(f"when.{name.removesuffix('_ns')}", problem) from error
+        return trigger
 
     def _time(self, field: str, default: int | None) -> int:
         if field not in self._table and default is not None:
@@ -153,7 +192,7 @@ class _Table:
         return self._wrong(field, problem)
 
     def _wrong(self, field: str, problem: str) -> MalformedSchedule:
-        return _wrong(self._text, (*self._place, field), problem)
+        return _wrong(self._text, (*self._place, *field.split(".")), problem)
 
 
 def _as_stored(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -85,6 +85,13 @@ class Staffed(Protocol):
 
 
 @runtime_checkable
+class SlowToStart(Protocol):
+    """A system whose nodes may still be starting when ``Killable.start`` has returned."""
+
+    def starting(self) -> Collection[NodeId]: ...
+
+
+@runtime_checkable
 class Killable(Protocol):
     async def kill(self, node: NodeId) -> None:
         """Kill the node's process (SIGKILL); return when it is dead."""

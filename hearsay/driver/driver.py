@@ -27,6 +27,8 @@ Laws:
     in their schedule.  It is skipped if its scheduled end has passed by then; a fault without a
     duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
     fault never began.
+9.  A fault with a trigger is scheduled by its event, and lasts its duration from then on.  If it
+    has to wait for an ``Undo``, that is told to ``Hurry``.
 
 Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
@@ -41,9 +43,7 @@ import heapq
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from enum import Enum
-from itertools import pairwise
 from typing import Final, assert_never
 
 from hearsay.driver.effects import (
@@ -53,6 +53,7 @@ from hearsay.driver.effects import (
     Effect,
     Finished,
     HealCluster,
+    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -60,6 +61,7 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
+from hearsay.driver.fault_times import FaultTime, FaultTimes
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
@@ -78,6 +80,8 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
 from hearsay.mistakes import UserCodeFailed
+from hearsay.nemesis.trigger import Occurrence
+from hearsay.system_under_test.names import NodeId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,
@@ -98,14 +102,6 @@ ANSWER_MARGIN: Final = Nanos(5_000_000_000)
 
 LATE_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
-
-
-@dataclass(frozen=True, slots=True)
-class FaultTime:
-    """The start of a scheduled fault, counted from the start of the run, and its duration."""
-
-    at: Nanos
-    duration: Nanos
 
 
 class Phase(Enum):
@@ -137,16 +133,18 @@ class Driver:
             final_generator: Builds the generator of final reads, given the run's calls.
             faults: In the order in which they begin.
         """
-        assert all(a.at <= b.at for a, b in pairwise(faults)), faults
         self.mistake: UserCodeFailed | None = None
         """The mistake in a user's workload that has ended the run; such a run gets no verdict."""
         self._options = options
         self._generator = generator
         self._final_generator = final_generator
         self._faults = faults
-        self._faults_begun = 0
+        self._times = FaultTimes(faults)
         self._faults_held: set[int] = set()
-        self._fault_pending = False
+        self._pending: Inject | Undo | Hurry | None = None
+        """The step of the nemesis that is under way; ``Hurry`` stands for a hurried ``Undo``."""
+        self._pending_ends = Nanos(0)
+        """The time at which the fault of the latest ``Inject`` is to be undone."""
         self._undo_due: list[tuple[Nanos, int]] = []
         self._phase: Phase | None = None
         self._phase_over = FOREVER
@@ -183,6 +181,11 @@ class Driver:
     def finished(self) -> bool:
         """Return whether the run is over: ``poll`` has returned the effect ``Finished``."""
         return self._phase is Phase.FINISHED
+
+    def place_of_event(self, fault: int) -> NodeId | None:
+        """Return the node whose event has fired ``fault``; ``None`` for a fault at a time."""
+        cause = self._times.causes.get(fault)
+        return None if cause is None else cause[0].node
 
     # --- inputs ------------------------------------------------------------------
 
@@ -227,8 +230,11 @@ class Driver:
         """Record that a fault has begun, and what it does to which nodes."""
         self._on_fault_reported(now)
         self._faults_held.add(fault)
-        time = self._faults[fault]
-        heapq.heappush(self._undo_due, (Nanos(self._start + time.at + time.duration), fault))
+        heapq.heappush(self._undo_due, (self._pending_ends, fault))
+        if (cause := self._times.causes.get(fault)) is not None:
+            event, time = cause
+            ago_ms = (now - self._start - time) / 1e6
+            detail = "; ".join(filter(None, (f"{ago_ms:.0f} ms after {event.describe()}", detail)))
         self._journal(FaultBegan(time=now, fault=fault, kind=kind, nodes=nodes, detail=detail))
         return self._taken()
 
@@ -236,7 +242,13 @@ class Driver:
         """Note that a fault could not be injected, and why."""
         self._on_fault_reported(now)
         self._miss(fault, why)
+        self._times.release(fault, now - self._start)
         return self._taken()
+
+    def notice(self, event: Occurrence, now: Nanos) -> bool:
+        """Show the triggers an event; return whether one has fired, which calls for a ``poll``."""
+        self._advance(now)
+        return self._phase is Phase.MAIN and self._times.see(event, now - self._start)
 
     def record_note(self, text: str, now: Nanos) -> tuple[Effect, ...]:
         """Record that an ``Undo`` failed; ``text`` goes into the journal as a note."""
@@ -377,8 +389,8 @@ class Driver:
             self._undo_and_inject()
             self._invoke_what_is_due()
         if over or self._exhausted or self._problem is not None:
-            for fault in range(self._faults_begun, len(self._faults)):
-                self._miss(fault, "skipped: the workload ended before the fault was due")
+            for fault, why in self._times.rest(self._now - self._start):
+                self._miss(fault, why)
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
             self._enter(Phase.DRAINING, FOREVER)
 
@@ -434,8 +446,7 @@ class Driver:
         if self._phase is Phase.MAIN:
             if self._undo_due:
                 times.append(self._undo_due[0][0])
-            if self._faults_begun < len(self._faults):
-                times.append(Nanos(self._start + self._faults[self._faults_begun].at))
+            times += (Nanos(self._start + time) for time in self._times.next_times())
         earliest = FOREVER
         for time in times:
             if self._now < time < earliest:
@@ -446,25 +457,37 @@ class Driver:
 
     def _undo_and_inject(self) -> None:
         """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress."""
-        while not self._fault_pending:
+        elapsed = self._now - self._start
+        for number, why in self._times.given_up(elapsed):
+            self._miss(number, why)
+        while self._pending is None:
             if self._undo_due and self._undo_due[0][0] <= self._now:
-                self._effects.append(Undo(heapq.heappop(self._undo_due)[1]))
-                self._fault_pending = True
-                return
-            number = self._faults_begun
-            if number == len(self._faults) or self._now < self._start + self._faults[number].at:
-                return
-            self._faults_begun += 1
-            fault = self._faults[number]
-            if self._now >= self._start + fault.at + (fault.duration or LATE_MAX):
-                self._miss(number, "skipped: the previous fault took too long")
+                number = heapq.heappop(self._undo_due)[1]
+                self._times.release(number, elapsed)
+                self._begin(Undo(number))
+            elif (due := self._times.take(elapsed)) is not None:
+                self._inject(*due)
             else:
-                self._effects.append(Inject(number))
-                self._fault_pending = True
+                return
+        if isinstance(self._pending, Undo) and self._times.is_urgent(elapsed):
+            self._begin(Hurry())
+
+    def _inject(self, at: Nanos, number: int) -> None:
+        duration = self._faults[number].duration
+        if self._now >= self._start + at + (duration or LATE_MAX):
+            self._miss(number, "skipped: the previous fault took too long")
+            self._times.release(number, self._now - self._start)
+        else:
+            self._pending_ends = Nanos(self._start + at + duration)
+            self._begin(Inject(number))
+
+    def _begin(self, step: Inject | Undo | Hurry) -> None:
+        self._pending = step
+        self._effects.append(step)
 
     def _on_fault_reported(self, now: Nanos) -> None:
         self._advance(now)
-        self._fault_pending = False
+        self._pending = None
 
     def _fault_ended(self, fault: int, evidence: str, effect: bool | None = None) -> None:
         self._faults_held.remove(fault)

@@ -59,6 +59,11 @@ class Undo:
 
 
 @dataclass(frozen=True, slots=True)
+class Hurry:
+    """Let the ``Undo`` that is under way return without waiting for the nodes that it starts."""
+
+
+@dataclass(frozen=True, slots=True)
 class HealCluster:
     """Undo every fault and start every node, then call ``Driver.record_healing``."""
 
@@ -99,6 +104,7 @@ Effect: TypeAlias = (
     | Dispatch
     | Inject
     | Undo
+    | Hurry
     | HealCluster
     | ProbeConnectivity
     | AwaitSettled

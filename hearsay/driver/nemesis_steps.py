@@ -79,10 +79,11 @@ class NemesisSteps:
                 assert_never(step)
 
     async def _inject(self, number: int) -> None:
-        fault = self._schedule.steps[number].fault
+        fault, held = self._schedule.steps[number].fault, self._injected.values()
+        there = self._driver.place_of_event(number)
         try:
             async with self._patience():
-                done = await inject(fault, self._system, self._rng, self._injected.values())
+                done = await inject(fault, self._system, self._rng, held, there)
         except NobodyToHit as left:
             self._obey(self._driver.record_miss(number, f"left out: {left}", self._now()))
         except OutOfControl:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Final
 
 from msgspec.structs import replace
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.driver.driver import Driver, FaultTime
+from hearsay.driver.driver import Driver
+from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import PATIENCE, DriverOptions
 from hearsay.driver.user_generator import generator_of
 from hearsay.errors import BadInput
@@ -22,7 +24,7 @@ from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisErr
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.plan import Pace, plan
-from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.runs.options import ALL, GivenOptions, RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
@@ -63,6 +65,11 @@ def plan_faults(
     """
     catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
     if options.schedule is not None:
+        if options.at_events:
+            raise BadInput(
+                "--at-events: it cannot be combined with --schedule; give the faults in that file"
+                " the field 'when'"
+            )
         return load_schedule(options.schedule, nodes, catalogue)
     named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in options.faults)
     at_once = options.at_once
@@ -78,6 +85,7 @@ def plan_faults(
             pace=pace,
             leader_first=leader_first,
             at_once=at_once,
+            at_events=options.at_events,
             catalogue=catalogue,
         )
         check_fits(planned, nodes)
@@ -169,8 +177,15 @@ def driver_of(
         if script
         else _drawn(options, workload, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
-        [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
+        _times(schedule.steps[:-1]),
     )
+
+
+def _times(steps: Sequence[Timed]) -> list[FaultTime]:
+    return [
+        FaultTime(Nanos(step.at_ns), Nanos(step.duration_ns), step.when, step.repeats(before))
+        for before, step in pairwise((heal_at(0), *steps))
+    ]
 
 
 def _drawn(

@@ -108,7 +108,7 @@ def run(
         **options: The other options of `hearsay run`, with underscores for dashes and the same
             defaults: `workload` (a name, or a `Workload`), `faults` ("kill,pause", or a list),
             `time` (seconds), `nodes`, `concurrency`, `rate` (operations a second), `timeout`
-            (milliseconds), `seed`, `at_once`, `schedule`, `network`, `condition`,
+            (milliseconds), `seed`, `at_once`, `at_events`, `schedule`, `network`, `condition`,
             `consistency_model`; `options` (a dict) for the workload, and `set` (a dict) for the
             system.
 

@@ -17,6 +17,7 @@ from hearsay.driver.effects import (
     Effect,
     Finished,
     HealCluster,
+    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -31,6 +32,7 @@ from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.trigger import Occurrence
 from hearsay.systems.base import OperationClient, RunningSystem
 from hearsay.wall_clock import RunClock
 
@@ -136,6 +138,11 @@ class LiveRun:
         """Record that a node has logged a line that matches an alarm pattern."""
         self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now()))
 
+    def notice(self, event: Occurrence) -> None:
+        """Fire the faults that wait for ``event``."""
+        if self._driver.notice(event, self._clock.now()):
+            self._input.set()
+
     # --- effects ---------------------------------------------------------------
 
     def _obey(self, effects: tuple[Effect, ...]) -> None:
@@ -154,6 +161,8 @@ class LiveRun:
                     self._calls[process] = self._task(self._call(process, call))
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.put_nowait(effect)
+                case Hurry():
+                    self._system.hurry.set()
                 case WaitUntil(time=time):
                     self._wait_until = time
                 case Finished(problem=problem):
@@ -212,6 +221,7 @@ class LiveRun:
         match step:
             case Inject() | Undo() | HealCluster():
                 await self._nemesis.take(step)
+                self._system.hurry.clear()
             case ProbeConnectivity():
                 self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
             case AwaitSettled(until=until):

@@ -97,7 +97,7 @@ async def run_live(
     stopper: StopOnViolation | None = None
     _allow_many_connections()
     try:
-        running = _system(options, chosen, schedule, run, system)
+        running = _system(options, chosen, schedule, run, system, clock=clock)
         await _check_supported(schedule, running)
         opening = opening_of(options, schedule)
         with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
@@ -118,6 +118,8 @@ async def run_live(
                 running.guarded.shapes = shapes_of(chosen.answers)
                 running.guarded.on_wrong = live.interrupt
                 running.on_alarm = live.log_alarmed
+                awaited = {type(step.when) for step in schedule.steps if step.when is not None}
+                running.events.begin(awaited, live.notice)
                 problem = await _interruptible(live)
         running.guarded.check()
     except UnsupportedFault as error:
@@ -172,7 +174,13 @@ def _for_run(system: System, options: RunOptions) -> System:
 
 
 def _system(
-    options: RunOptions, chosen: Workload, schedule: Schedule, run: RunDirectory, system: System
+    options: RunOptions,
+    chosen: Workload,
+    schedule: Schedule,
+    run: RunDirectory,
+    system: System,
+    *,
+    clock: RunClock,
 ) -> SystemRunner:
     def needs_library(group: str, kinds: type | UnionType) -> bool:
         is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
@@ -182,6 +190,7 @@ def _system(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
+        clock=clock,
         faults=[step.fault for step in schedule.steps],
         libfaketime=find_library() if needs_library("clock", ClockFault) else None,
     )

@@ -157,6 +157,13 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             help="Largest number of faults at the same time. [default: 1, or 3 with --faults all]"
         ),
     ] = None
+    at_events: Annotated[
+        bool,
+        RunOption(
+            help="Let every other fault strike at an event: a new leader, a restart, a change of a "
+            "file, a line of a log."
+        ),
+    ] = False
     schedule: Annotated[
         str | None,
         RunOption(

@@ -168,7 +168,7 @@ def clients_of(options: RunOptions) -> ClientOptions:
 
 def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
     """Return the first line of the run's journal."""
-    faults = tuple(step.fault.describe() for step in schedule.steps[:-1])
+    faults = tuple(step.describe() for step in schedule.steps[:-1])
     return Opened(
         workload=options.workload,
         workload_place=options.workload_place or UNSET,

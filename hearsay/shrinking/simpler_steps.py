@@ -68,6 +68,21 @@ def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[T
     )
 
 
+def without_triggers(
+    faults: Sequence[Timed], began: Mapping[int, FaultBegan], start_ns: int = 0
+) -> tuple[Timed, ...]:
+    """Give each fault that an event has fired its time and its nodes; drop those that none has.
+
+    ``began`` is as for ``certain``; ``start_ns`` is the journal's time for the schedule's 0.
+    """
+    steps = [step for step in faults if step.when is None]
+    for number, event in began.items():
+        if (step := faults[number]).when is not None:
+            at_ns = names.Nanos(event.time - start_ns)
+            steps.append(replace(step, at_ns=at_ns, fault=_named(step.fault, event), when=None))
+    return tuple(sorted(steps, key=lambda step: step.at_ns))
+
+
 def _named(fault: Fault, began: FaultBegan) -> Fault:
     hit = Named(tuple(names.NodeId(node) for node in began.nodes))
     match fault:

@@ -23,6 +23,7 @@ from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition
 from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
 from hearsay.nemesis.target import parse_target
+from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
 from hearsay.runs.options import ALL
 from hearsay.system_under_test.conditions import Cut, Lossy, RpcFault
 from hearsay.system_under_test.control import (
@@ -103,6 +104,8 @@ def catalogue_of(system: System) -> Catalogue:
         roles=tuple(system.roles),
         obstacle=obstacle,
         is_routine=is_routine,
+        unseen=_unseen(system),
+        log_events=tuple(system.log_events),
         means=lambda fault: means(fault).name,
     )
     for name, each in methods.items():
@@ -158,6 +161,20 @@ def _lacking(system: System) -> Mapping[type, str]:
         lacking[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
     native = _native(system)
     return {need: why for need, why in lacking.items() if need not in native}
+
+
+def _unseen(system: System) -> Mapping[type[Trigger], str]:
+    """Return why Hearsay cannot see each kind of event that it cannot see in ``system``."""
+    name = type(system).__name__
+    unseen: dict[type[Trigger], str] = {}
+    if not overrides(system, "leader"):
+        unseen[Leads] = f"{name} needs leader() for that"
+    if not overrides(system, "command"):
+        why = f"{name} runs outside Hearsay, which sees neither its logs nor its files"
+        unseen |= {LogsLine: why, ChangesFile: why}
+        if not overrides(system, "start"):
+            unseen[Restarts] = f"{name} needs kill() and start() for that"
+    return unseen
 
 
 def _native(system: System) -> frozenset[type]:

@@ -39,11 +39,13 @@ class RunningSystem(SystemUnderTest, Protocol):
     """A system under test, as an async context manager: its nodes run inside ``async with``.
 
     ``on_death`` is called when the process of a node ends although the harness did not end it.
+    While ``hurry`` is set, ``start`` returns at once, and the nodes go on starting by themselves.
     The faults that can be injected depend on the further capabilities that the system implements
     (``hearsay.system_under_test.control``).
     """
 
     on_death: DeathWatch | None
+    hurry: asyncio.Event
 
     async def __aenter__(self) -> Self: ...
 

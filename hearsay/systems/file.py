@@ -181,7 +181,7 @@ def _inspector_of(system: System) -> str:
     """Return ``system.inspector``, in a form that holds in every directory."""
     if not isinstance(system.inspector, str):
         name = type(system).__name__
-        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:Logs"')
+        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:LogsLine"')
     file, colon, name = system.inspector.rpartition(":")
     if not file.endswith(".py"):
         return system.inspector
@@ -223,7 +223,7 @@ def _require_complete(system: System) -> None:
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
     tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
-    for attribute in tuples:
+    for attribute in (*tuples, "log_events"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
@@ -256,13 +256,13 @@ def _require_complete(system: System) -> None:
             f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
             ' "data/*.log", relative to the node\'s directory'
         )
-    for pattern in system.log_alarms:
-        try:
-            re.compile(pattern)
-        except (re.error, TypeError) as error:
-            raise BadInput(
-                f"--system: {name}.log_alarms: {pattern!r} is not a regular expression: {error}"
-            ) from error
+    for attribute in ("log_alarms", "log_events"):
+        for pattern in getattr(system, attribute):
+            try:
+                re.compile(pattern)
+            except (re.error, TypeError) as error:
+                problem = f"{pattern!r} is not a regular expression: {error}"
+                raise BadInput(f"--system: {name}.{attribute}: {problem}") from error
 
 
 def _is_port(number: object) -> bool:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
+
+from hearsay.systems.logs import LogFollower, StampedLine
 
 LINE_MAX: Final = 500
 """A reported log line is cut to this many characters."""
@@ -24,39 +25,33 @@ class Alarm:
 class LogWatch:
     """Scans the nodes' logs for regular expressions, and reports each expression once per node."""
 
-    def __init__(self, logs: Mapping[str, Path], patterns: Iterable[str]) -> None:
-        """Watch for lines that match one of ``patterns``; ``logs`` maps node names to log files."""
+    def __init__(self, logs: LogFollower, patterns: Iterable[str]) -> None:
+        """Watch for lines that match one of ``patterns``."""
         self._logs = logs
         self._patterns = tuple(map(re.compile, patterns))
-        self._read = dict.fromkeys(logs, 0)
+        self._found: dict[tuple[str, str], Alarm] = {}
         self._reported: set[tuple[str, str]] = set()
+        if self._patterns:
+            logs.listeners.append(self._scan)
 
     def skip(self, node: str) -> None:
-        """Discard the unread lines of ``node``'s log, so that they raise no alarms."""
-        self._new_lines(node, self._logs[node])
+        """Discard what ``node`` has logged since its last alarms, so that it raises none."""
+        self._logs.catch_up(node)
+        self._found = {key: alarm for key, alarm in self._found.items() if alarm.node != node}
 
     def look(self, later: Collection[str] = ()) -> Iterator[Alarm]:
         """Yield an alarm for each new log line that matches a pattern, once per node and pattern.
 
-        The logs of the nodes listed in ``later`` are left for a later call.
+        The alarms of the nodes listed in ``later`` are left for a later call.
         """
-        logs = ((node, log) for node, log in self._logs.items() if node not in later)
-        for node, log in logs if self._patterns else ():
-            for line in self._new_lines(node, log):
-                for pattern in self._patterns:
-                    key = node, pattern.pattern
-                    if key not in self._reported and pattern.search(line):
-                        self._reported.add(key)
-                        yield Alarm(node=node, line=line[:LINE_MAX], pattern=pattern.pattern)
+        self._logs.catch_up()
+        for key in [key for key, alarm in self._found.items() if alarm.node not in later]:
+            self._reported.add(key)
+            yield self._found.pop(key)
 
-    def _new_lines(self, node: str, log: Path) -> list[str]:
-        """Return the complete lines that were added to ``log`` since the last look."""
-        try:
-            with log.open("rb") as file:
-                file.seek(self._read[node])
-                added = file.read()
-        except FileNotFoundError:
-            return []
-        complete = added[: added.rfind(b"\n") + 1]
-        self._read[node] += len(complete)
-        return complete.decode("utf-8", "replace").splitlines()
+    def _scan(self, line: StampedLine) -> None:
+        for pattern in self._patterns:
+            key = line.node, pattern.pattern
+            if key not in self._reported and pattern.search(line.text):
+                alarm = Alarm(node=line.node, line=line.text[:LINE_MAX], pattern=pattern.pattern)
+                self._found.setdefault(key, alarm)

@@ -9,6 +9,7 @@ import random
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
@@ -29,6 +30,7 @@ from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
+from hearsay.systems.events import EventWatch
 from hearsay.systems.faults.clocks import NO_CLOCK_FAULTS, FakeClocks
 from hearsay.systems.faults.fake_time import who_is_deaf
 from hearsay.systems.faults.firewall import Firewall
@@ -43,11 +45,12 @@ from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.launching import hand_over, process_of, require_launched
 from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
+from hearsay.systems.logs import LogFollower
 from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies
 from hearsay.systems.roles import nodes_by_role
 from hearsay.systems.user_code import logging_to
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.wall_clock import RunClock, deadline_after, pause
 from hearsay.workloads.client_options import Contact
 
 POLL_INTERVAL_S: Final = 0.1
@@ -80,6 +83,7 @@ class SystemRunner(Linked, Machines, Operator):
         *,
         contact: Contact = Contact.PINNED,
         workload: str = "",
+        clock: RunClock | None = None,
         faults: Collection[Fault] = (),
         libfaketime: Path | None = None,
     ) -> None:
@@ -92,6 +96,7 @@ class SystemRunner(Linked, Machines, Operator):
             rng: Makes the random choices of link delays and file damage.
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
+            clock: The run's clock, which stamps the lines of the nodes' logs.
             faults: Those that may be injected. Some need means that are set up before nodes start.
             libfaketime: The path of that library; ``None`` if no planned fault needs it.
 
@@ -124,7 +129,12 @@ class SystemRunner(Linked, Machines, Operator):
         self._services = tuple(system.ports)
         self._clocks = FakeClocks(libfaketime)
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
-        self._logs = LogWatch(logs, system.log_alarms)
+        self.logs: Final = LogFollower(logs, (clock or RunClock()).now)
+        self.events: Final = EventWatch(
+            directory, self.logs, self.leader, lambda name: name in self.nodes and self._runs(name)
+        )
+        self.hurry = asyncio.Event()
+        self._logs = LogWatch(self.logs, system.log_alarms)
         self._members = {}
         self._faults = faults
         self._supervisors = {}
@@ -165,6 +175,7 @@ class SystemRunner(Linked, Machines, Operator):
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        self.events.close()
         for task in self._watching:
             task.cancel()
         await all_of(points.disarm() for points in self._crashes.values())
@@ -297,7 +308,8 @@ class SystemRunner(Linked, Machines, Operator):
         with self._clocks.starting(nodes, is_first=not self._is_set_up):
             await self._start_side_by_side(nodes)
         if self._is_set_up and len(self.nodes) == 1:
-            await self._await_recovery(self.nodes[0], keeps_clients_out=has_crashed)
+            recovery = self._await_recovery(self.nodes[0], keeps_clients_out=has_crashed)
+            await self._unless_hurried(recovery)
         if self._clocks.library is not None:
             await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
 
@@ -316,6 +328,22 @@ class SystemRunner(Linked, Machines, Operator):
             if self._runs(node):
                 self._serving.add(node)
 
+    def starting(self) -> Collection[NodeId]:
+        return [node for node, start in self._starting.items() if not start.done()]
+
+    async def _unless_hurried(self, waiting: Coroutine[Any, Any, object]) -> None:
+        """Await ``waiting``, but give it up as soon as ``hurry`` is set."""
+        if not overrides(self.guarded.system, "command"):
+            await waiting  # A fault could not interrupt the user's ``start``.
+            return
+        tasks = asyncio.create_task(waiting), asyncio.create_task(self.hurry.wait())
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.gather(*done)
+        finally:
+            for task in tasks:
+                task.cancel()
+
     async def _start_side_by_side(self, nodes: Sequence[NodeId]) -> None:
         for node in nodes:
             if node not in self._starting or self._starting[node].done():
@@ -326,7 +354,8 @@ class SystemRunner(Linked, Machines, Operator):
         is_lone = any(node not in self._starting and not self._runs(node) for node in self.nodes)
         starts = {node: self._starting[node] for node in nodes}
         if starts:
-            await asyncio.wait(starts.values(), timeout=LONE_START_MAX_S if is_lone else None)
+            timeout = LONE_START_MAX_S if is_lone else None
+            await self._unless_hurried(asyncio.wait(starts.values(), timeout=timeout))
         ended = [self._starting.pop(node) for node, start in starts.items() if start.done()]
         await asyncio.gather(*ended)
 
@@ -388,12 +417,14 @@ class SystemRunner(Linked, Machines, Operator):
 
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
-        if not member.running:
+        if was_down := not member.running:
             if node in self._crashes:
                 await self._crashes[node].disarm()
             self._forget_disk_errors(node)
         await member.start()
         if member.process is None:
+            if was_down:
+                self.events.started(node)
             await self._await(node, self._unconnected, START_TIMEOUT_S)
         self._serving.add(node)
 
@@ -571,6 +602,7 @@ class SystemRunner(Linked, Machines, Operator):
             process = process_of(node, self._environment(node), self._died, self._supervise(node))
             supply, own = self._supplies.get(name), self._network.host(name)
             self._members[name] = Member(self.guarded, node, process, command, supply, host=own)
+            process.on_start = partial(self.events.started, name)
         else:
             host, port = await self.guarded.address(node)
             prefix = f"{self._directory.parent.name}-"

@@ -20,7 +20,8 @@ class Scene:
     """The state of the cluster when a fault begins.
 
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
-    nodes. ``rng`` is the random generator for the fault's choices.
+    nodes. ``rng`` is the random generator for the fault's choices. ``there`` is the node whose
+    event has fired the fault, if it had a trigger.
     """
 
     nodes: tuple[NodeId, ...]
@@ -28,6 +29,7 @@ class Scene:
     rng: random.Random
     sources: Mapping[NodeId, NodeId] = field(default_factory=dict)
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
+    there: NodeId | None = None
 
     def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
         """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
@@ -36,7 +38,7 @@ class Scene:
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:
                 raise NobodyToHit(f"no {target.name} is left to hit")
-        return resolve(target, nodes, self.leader, self.rng, self.sources)
+        return resolve(target, nodes, self.leader, self.rng, self.sources, there=self.there)
 
 
 class NodeFault(Struct, frozen=True, tag_field="kind"):

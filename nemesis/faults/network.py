@@ -21,6 +21,7 @@ from hearsay.nemesis.target import (
     Named,
     Resolved,
     Target,
+    There,
     describe_target,
     minority_size,
 )
@@ -177,7 +178,7 @@ class OneWay(Partition, frozen=True, tag="one-way"):
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
         origin = scene.resolve(self.source)
         others = [node for node in scene.nodes if node not in origin.nodes]
-        drawn = not isinstance(self.dest, Named | Leader | All)
+        drawn = not isinstance(self.dest, Named | Leader | All | There)
         end = scene.resolve(self.dest, others if drawn else ())
         hit = min(origin, end, key=lambda resolved: len(resolved.nodes))
         return hit, partition.one_way(origin.nodes, end.nodes)

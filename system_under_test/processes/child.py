@@ -66,9 +66,12 @@ class ChildProcess:
         self._logged_before = 0
         """The size in bytes of the child's output file when the child was last started."""
         self._on_death = on_death
+        self.on_start: Callable[[], None] = lambda: None
+        """Called whenever there is a new process, before that is ready."""
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
         self._asked_to_end = False
+        self._has_paused = False
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
 
@@ -128,6 +131,7 @@ class ChildProcess:
         self._watch = in_background(self._watch_end(process))
         ready = False
         try:
+            self.on_start()
             said = await self._ready_line(process)
             ready = True
         finally:
@@ -189,6 +193,7 @@ class ChildProcess:
             ProcessFailed: The process is not running, or it or a descendant does not stop.
         """
         pid = self.pid
+        self._has_paused = True
         try:
             self._stopped = await asyncio.to_thread(tree.stop, pid)
         except BaseException:  # Also if cancelled: no process may stay stopped.
@@ -209,12 +214,16 @@ class ChildProcess:
 
     async def _ready_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
         assert process.stdout is not None
-        try:
-            async with asyncio.timeout(START_TIMEOUT_S):
-                line = await process.stdout.readline()
-        except TimeoutError as error:
-            failed = self._failed(f"was not ready within {START_TIMEOUT_S:g} s")
-            raise NotReady(str(failed)) from error
+        line = None
+        while line is None:
+            self._has_paused = self.paused
+            try:
+                async with asyncio.timeout(START_TIMEOUT_S):
+                    line = await process.stdout.readline()
+            except TimeoutError as error:
+                if not self._has_paused:  # Otherwise it has not had its time.
+                    failed = self._failed(f"was not ready within {START_TIMEOUT_S:g} s")
+                    raise NotReady(str(failed)) from error
         if not line:
             raise self._failed(describe(await process.wait()))
         said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])

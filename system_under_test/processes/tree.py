@@ -80,6 +80,8 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
         ProcessFailed: One of them does not stop.
         OutOfControl: We lack permission to signal one of them.
     """
+    if (first := _stat(PROC / str(root))) is not None:  # The scan takes milliseconds.
+        send([TreeProcess(root, first.started)], signal.SIGSTOP)
     running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
         members = living(root)

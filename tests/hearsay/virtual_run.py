@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias, assert_never
 
-from hearsay.driver.driver import Driver, FaultTime
+from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -15,6 +15,7 @@ from hearsay.driver.effects import (
     Effect,
     Finished,
     HealCluster,
+    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -22,6 +23,7 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
+from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
@@ -118,6 +120,8 @@ class Run:
             self.effects.append((self.now, effect))
             match effect:
                 case WriteEvent() | Finished():  # The most frequent ones come first.
+                    pass
+                case Hurry():
                     pass
                 case WaitUntil(time=time):
                     self.wake_at = time

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import get_args
 
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.kinds import FAULT_KINDS, faults_of, variants_of
 from hearsay.nemesis.toml_schedule import read
@@ -35,10 +36,13 @@ def test_every_kind_stands_on_the_page(golden: GoldenFiles) -> None:
 
 
 def test_the_schedule_on_the_page_is_one() -> None:
-    links, example = re.findall(r"```toml\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)
+    links, example, events = re.findall(
+        r"```toml\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL
+    )
     described = read(example, NODES).describe().splitlines()
     assert len(described) == 7
     assert described[1].endswith("isolate the leader")
+    assert "when n0 changes version-2/" in read(events, NODES, Catalogue(unseen={})).describe()
     met, slowed, _ = read(links, NODES).describe().splitlines()
     assert met.endswith(
         "on the links of the leader: 50% of PullEntriesRPC calls are executed, but not answered"

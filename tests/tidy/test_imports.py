@@ -75,12 +75,13 @@ PURE_STANDARD_LIBRARY = {
     *("__future__", "abc", "array", "bisect", "collections", "contextlib", "copy"),
     *("dataclasses", "enum", "fractions", "functools", "graphlib", "hashlib", "heapq", "html"),
     *("inspect", "itertools", "json", "math", "operator", "random", "re", "string", "struct"),
-    *("textwrap", "tomllib", "types", "typing"),
+    *("fnmatch", "textwrap", "tomllib", "types", "typing"),
 }
 # These touch no sockets, files, clocks or processes, except for their parts in ``IMPURE``.
 PURE = (
     *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, SHARED),
-    *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.seeds"),
+    *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.driver.fault_times"),
+    "hearsay.seeds",
 )
 IMPURE = (
     *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", RUNTIME, PROCESSES),

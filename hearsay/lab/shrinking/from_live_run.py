@@ -14,13 +14,15 @@ from msgspec.structs import replace
 from hearsay.driver.driver import Phase
 from hearsay.driver.planning import fitting_schedule
 from hearsay.errors import BadInput
-from hearsay.histories.cluster.event import Event, Invoked, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
+from hearsay.shrinking.simpler_steps import without_triggers
 from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.generators.scripted import script_of
@@ -39,10 +41,11 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
             f"{run.path}: this run tested {options.system},"
             " but only the built-in cluster can be simulated"
         )
-    main_phase = _main_phase(read_journal(run.journal).events, options.time_s)
+    events = read_journal(run.journal).events
+    main_phase = _main_phase(events, options.time_s)
     return Plan(
         options=options,
-        schedule=fitting_schedule(run, options),
+        schedule=_timed(fitting_schedule(run, options), events),
         world=WorldOptions(nodes=options.nodes),
         script=Script(
             calls=script_of(main_phase, options.concurrency),
@@ -52,14 +55,26 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     )
 
 
+def _timed(schedule: Schedule, events: Sequence[Event]) -> Schedule:
+    """Replace the triggers by the times at which they fired: the simulator has other events."""
+    began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
+    *faults, healing = schedule.steps
+    steps = without_triggers(faults, began, _start_of(events))
+    return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(s.end_ns for s in steps)]))))
+
+
+def _start_of(events: Sequence[Event]) -> int:
+    notes = {event.text: event.time for event in events if isinstance(event, Note)}
+    return notes.get(Phase.MAIN.value, 0)
+
+
 def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
     """Return the invocations of the workload's main phase: the ``time_s`` seconds that it runs for.
 
     Times are counted from the start of that phase. In a simulated run it starts at time 0; in a
     live run it starts when the nodes are ready.
     """
-    notes = {event.text: event.time for event in events if isinstance(event, Note)}
-    began = notes.get(Phase.MAIN.value, 0)
+    began = _start_of(events)
     return [
         replace(event, time=Nanos(event.time - began))
         for event in events

@@ -29,7 +29,7 @@ from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.schedule import Timed
-from hearsay.shrinking.simpler_steps import certain, simpler_calls, simpler_faults
+from hearsay.shrinking.simpler_steps import certain, simpler_calls, simpler_faults, without_triggers
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 
@@ -187,6 +187,7 @@ class Shrinking:
         while steps_of(self.best) < steps:
             steps = steps_of(self.best)
             for doing, work in (
+                ("replacing events by times", self._drop_triggers),
                 ("ending early", self._end_early),
                 ("dropping operations", self._drop_calls),
                 ("dropping faults", self._drop_faults),
@@ -265,6 +266,12 @@ class Shrinking:
         for nodes in range(NODES_MIN, self.best.options.nodes):
             if self.fails_somewhere(simpler.with_nodes(self.best, nodes)):
                 return
+
+    def _drop_triggers(self) -> None:
+        faults = simpler.faults_of(self.best)
+        if any(step.when is not None for step in faults):
+            began = {e.fault: e for e in self._run(self.best).events if isinstance(e, FaultBegan)}
+            self.fails(simpler.with_faults(self.best, without_triggers(faults, began)))
 
     def _name_targets(self) -> None:
         faults = simpler.faults_of(self.best)

@@ -85,7 +85,7 @@ def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
 def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
     """Replace the plan's faults; healing follows once the run time and all faults are over."""
     chosen = tuple(faults)
-    last = max((step.at_ns + step.duration_ns for step in chosen), default=0)
+    last = max((step.end_ns for step in chosen), default=0)
     kinds = tuple(dict.fromkeys(kind_of(step.fault) for step in chosen))
     return dataclasses.replace(
         plan,
@@ -214,11 +214,13 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
         )
         return Named(tuple(nodes_left))
 
+    def moved(step: Timed) -> Timed:
+        step = replace(step, fault=retarget(step.fault, renamed))
+        return step if step.when is None else replace(step, when=replace(step.when, nodes=()))
+
     options = replace(plan.options, nodes=nodes)
     fewer = dataclasses.replace(_with_world(plan, nodes=nodes), options=options)
-    return with_faults(
-        fewer, (replace(s, fault=retarget(s.fault, renamed)) for s in faults_of(plan))
-    )
+    return with_faults(fewer, map(moved, faults_of(plan)))
 
 
 def fewer_workers(plan: Plan) -> Iterator[Plan]:

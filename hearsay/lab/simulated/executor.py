@@ -5,9 +5,8 @@ from __future__ import annotations
 import random
 from collections import deque
 from collections.abc import Coroutine
-from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias, TypeVar, assert_never
 
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
@@ -17,6 +16,7 @@ from hearsay.driver.effects import (
     Effect,
     Finished,
     HealCluster,
+    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -32,6 +32,7 @@ from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.trigger import Leads, Occurrence, Restarts, Succession
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     ClientPolicy,
     Ending,
@@ -48,6 +49,10 @@ NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | Await
 
 LOOK_INTERVAL: Final = Nanos(100_000_000)
 """The interval, in nanoseconds, at which to check whether the cluster has settled."""
+LEADER_INTERVAL: Final = Nanos(5_000_000)
+"""The interval, in nanoseconds, at which to look who leads, if a fault waits for a new leader."""
+
+_Result = TypeVar("_Result")
 
 
 class SimulatedRun:
@@ -89,6 +94,8 @@ class SimulatedRun:
             obey=self._tell,
         )
         self._steps: deque[NemesisStep] = deque()
+        self._awaited = {type(step.when) for step in schedule.steps}
+        self._succession = Succession()
         self._stepping = False
         self._finished = Goal()
         self._poll = Timer(self._scheduler, self._polled)
@@ -97,6 +104,8 @@ class SimulatedRun:
         self._cluster.on_death = self._node_died
         self._obey(self._driver.start(self._now))
         self._polled()
+        if Leads in self._awaited:
+            self._follow_leader(None)
         self._scheduler.run(self._finished)
 
     @property
@@ -131,6 +140,8 @@ class SimulatedRun:
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.append(effect)
                     self._scheduler.at(self._now, self._take_steps)
+                case Hurry():
+                    pass  # A simulated node starts at once.
                 case Finished(problem=problem):
                     self.problem = problem
                     self._finished.is_reached = True
@@ -178,7 +189,12 @@ class SimulatedRun:
         driver = self._driver
         match step:
             case Inject() | Undo() | HealCluster():
+                lives = dict(self._cluster.lives)
                 _run(self._nemesis.take(step))
+                for node, life in self._cluster.lives.items():
+                    if life is not lives[node]:
+                        self._succession.restarted(node)
+                        self._notice(Occurrence(Restarts, node))
             case ProbeConnectivity():
                 problem = disconnection(self._cluster.nodes, self._cluster.statuses())
                 self._tell(driver.record_probe(problem, self._now))
@@ -186,6 +202,16 @@ class SimulatedRun:
                 self._look(until)
             case _:
                 assert_never(step)
+
+    def _follow_leader(self, _: object) -> None:
+        leader = _run(self._cluster.leader())
+        if leader is not None and self._succession.is_new(leader):
+            self._notice(Occurrence(Leads, leader))
+        self._scheduler.at(self._now + LEADER_INTERVAL, self._follow_leader)
+
+    def _notice(self, event: Occurrence) -> None:
+        if self._driver.notice(event, self._now):
+            self._polled()
 
     def _look(self, until: Nanos) -> None:
         cluster = self._cluster
@@ -211,8 +237,11 @@ def _name(process: ProcessId) -> ClientId:
     return ClientId(f"p{process}")
 
 
-def _run(work: Coroutine[Any, Any, None]) -> None:
+def _run(work: Coroutine[Any, Any, _Result]) -> _Result:
     """Run ``work`` to completion without an event loop; it must never suspend."""
-    with suppress(StopIteration):
+    try:
         work.send(None)
-        raise AssertionError("a coroutine of a simulated system must not suspend")
+    except StopIteration as end:
+        result: _Result = end.value
+        return result
+    raise AssertionError("a coroutine of a simulated system must not suspend")

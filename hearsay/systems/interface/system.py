@@ -107,6 +107,8 @@ class System(abc.ABC):
             fix the numbers: ``{"client": 27017}``.
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
+        log_events: Regular expressions for the lines of a node's log at which ``--at-events``
+            strikes; by default those about elections, snapshots, recovery and the like.
         refusals: Client errors that mean that a call certainly took no effect and never will, such
             as a rolled-back transaction. Each is an exception class or an error code: "40001"
             (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
@@ -160,6 +162,7 @@ class System(abc.ABC):
     ports: Sequence[str] | Mapping[str, int] = ("client",)
     user: str | None = None
     log_alarms: Sequence[str] = ()
+    log_events: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ("**/*",)
     syncs_directories: bool = False

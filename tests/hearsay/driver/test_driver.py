@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
-from hearsay.driver.driver import FaultTime
 from hearsay.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -26,6 +25,7 @@ from hearsay.driver.effects import (
     Undo,
     WriteEvent,
 )
+from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, NodeDied, Note, Settled
 from hearsay.histories.op import FOREVER, Nanos, ProcessId

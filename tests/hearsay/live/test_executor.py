@@ -10,7 +10,8 @@ from typing import Any, Self, cast
 
 import pytest
 
-from hearsay.driver.driver import Driver, FaultTime
+from hearsay.driver.driver import Driver
+from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Write
 from hearsay.histories.cluster.event import FaultBegan, Note, Settled, Wait
@@ -57,6 +58,7 @@ class System:
 
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
         self.on_death: DeathWatch | None = None
+        self.hurry = asyncio.Event()
         self._error = error
 
     async def __aenter__(self) -> Self:

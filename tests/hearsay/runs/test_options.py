@@ -33,6 +33,7 @@ EVERY = RunOptions(
     nodes=5,
     faults=("kill", "partition"),
     at_once=2,
+    at_events=True,
     schedule="faults.toml",
     time_s=12.5,
     concurrency=7,

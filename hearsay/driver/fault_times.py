@@ -1,0 +1,129 @@
+"""Decide when each fault of a schedule is due: at its time, or at the event that it waits for."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from hearsay.histories.op import FOREVER, Nanos
+from hearsay.nemesis.trigger import ChangesFile, Occurrence, Trigger
+
+
+@dataclass(frozen=True, slots=True)
+class FaultTime:
+    """The start of a scheduled fault, counted from the start of the run, and its duration.
+
+    With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats`` the fault before it,
+    it begins to wait only when that is over.
+    """
+
+    at: Nanos
+    duration: Nanos
+    trigger: Trigger | None = None
+    repeats: bool = False
+
+
+class FaultTimes:
+    """The faults of one run that have not begun.  All times count from the start of the run.
+
+    Every fault is handed out exactly once: by ``take``, ``given_up`` or ``rest``.
+    """
+
+    def __init__(self, faults: Sequence[FaultTime]) -> None:
+        assert all(a.at <= b.at for a, b in pairwise(faults)), faults
+        self.causes: dict[int, tuple[Occurrence, int]] = {}
+        """The event that has fired each triggered fault, and its time."""
+        self._faults = faults
+        self._left = set(range(len(faults)))
+        self._timed = [(one.at, n) for n, one in enumerate(faults) if one.trigger is None]
+        self._fired: list[tuple[Nanos, int]] = []
+        self._to_arm = [(f.at, n) for n, f in enumerate(faults) if f.trigger and not f.repeats]
+        self._armed: dict[int, int] = {}
+        """The faults that wait for an event, and how many matching ones each has seen."""
+        self._changed_at: dict[Occurrence, int] = {}
+
+    def see(self, event: Occurrence, now: int) -> bool:
+        """Fire the triggers that wait for ``event``; return whether there was one."""
+        self._arm(now)
+        quiet_ns: int = FOREVER
+        if event.kind is ChangesFile:
+            quiet_ns = now - self._changed_at.get(event, -FOREVER)
+            self._changed_at[event] = now
+        fired = len(self._fired)
+        for number in tuple(self._armed):
+            trigger = self._trigger(number)
+            if now < self._limit(number) and trigger.matches(event, quiet_ns):
+                self._armed[number] += 1
+                if self._armed[number] == trigger.count:
+                    del self._armed[number]
+                    self.causes[number] = event, now
+                    heapq.heappush(self._fired, (Nanos(now + trigger.after_ns), number))
+        return len(self._fired) > fired
+
+    def is_urgent(self, now: int) -> bool:
+        """Return whether a fault is due that an event has fired."""
+        return bool(self._fired) and self._fired[0][0] <= now
+
+    def take(self, now: int) -> tuple[Nanos, int] | None:
+        """Hand out the first due fault of the schedule, as (time when it became due, number)."""
+        due = [heap for heap in (self._timed, self._fired) if heap and heap[0][0] <= now]
+        if not due:
+            return None
+        time, number = heapq.heappop(min(due, key=lambda heap: heap[0][1]))
+        self._left.remove(number)
+        return time, number
+
+    def release(self, number: int, now: int) -> None:
+        """Note that a fault is being undone or was left out, so that its repetition may wait."""
+        if number + 1 < len(self._faults) and self._faults[number + 1].repeats:
+            heapq.heappush(self._to_arm, (Nanos(now), number + 1))
+
+    def given_up(self, now: int) -> Iterator[tuple[int, str]]:
+        """Hand out the faults whose triggers have reached their limits, each with the reason."""
+        self._arm(now)
+        while overdue := [number for number in self._armed if now >= self._limit(number)]:
+            for number in overdue:
+                within_ns = self._limit(number) - self._faults[number].at
+                yield number, self._never_fired(number, f"within {within_ns / 1e9:g} s")
+                del self._armed[number]
+                self._left.remove(number)
+                self.release(number, now)
+            self._arm(now)
+
+    def rest(self, now: int) -> Iterator[tuple[int, str]]:
+        """Hand out all faults that are left when the workload ends, each with the reason."""
+        for number in sorted(self._left):
+            fault = self._faults[number]
+            if fault.trigger is None or number in self.causes or now < fault.at:
+                yield number, "skipped: the workload ended before the fault was due"
+            else:
+                yield number, self._never_fired(number, "before the workload ended")
+        self._left.clear()
+
+    def next_times(self) -> Iterator[int]:
+        """Yield times among which is the next at which a fault is due or gives up."""
+        for heap in (self._timed, self._fired, self._to_arm):
+            if heap:
+                yield heap[0][0]
+        yield from map(self._limit, self._armed)
+
+    def _arm(self, now: int) -> None:
+        while self._to_arm and self._to_arm[0][0] <= now:
+            self._armed[heapq.heappop(self._to_arm)[1]] = 0
+
+    def _never_fired(self, number: int, until: str) -> str:
+        if seen := self._armed.get(number):
+            count = self._trigger(number).count
+            return f"never fired: its event happened only {seen} of {count} times {until}"
+        return f"never fired: its event did not happen {until}"
+
+    def _limit(self, number: int) -> int:
+        within_ns = self._trigger(number).within_ns
+        return FOREVER if within_ns is None else self._faults[number].at + within_ns
+
+    def _trigger(self, number: int) -> Trigger:
+        trigger = self._faults[number].trigger
+        assert trigger is not None, number
+        return trigger

@@ -1,0 +1,176 @@
+"""Triggers: what a fault waits for, if it strikes at an event instead of at a time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from hearsay.system_under_test.names import Nanos, NodeId
+
+LINE_MAX: Final = 200
+"""The journal quotes at most this many characters of the log line that fired a fault."""
+
+
+@dataclass(frozen=True, slots=True)
+class Occurrence:
+    """An event that has happened at ``node``.
+
+    ``kind`` is the class of the triggers that it may fire.  ``subject`` is the line that was
+    logged, or the path of the changed file within the node's directory.
+    """
+
+    kind: type[Trigger]
+    node: NodeId
+    subject: str = ""
+
+    def describe(self) -> str:
+        """Return the event in words, such as "n0 changed data/epoch"."""
+        if self.kind is LogsLine:
+            return f"{self.node} logged {self.subject.strip()[:LINE_MAX]!r}"
+        if self.kind is ChangesFile:
+            return f"{self.node} changed {self.subject}"
+        return f"{self.node} {'became the leader' if self.kind is Leads else 'was restarted'}"
+
+
+class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unknown_fields=True):
+    """What all triggers have in common.
+
+    Attributes:
+        nodes: Only events at these nodes count; by default those at any node.
+        count: The trigger fires at the ``count``-th matching event, counted from 1.
+        after_ns: The fault begins this long after that event.
+        within_ns: The trigger gives up after this time; by default when the run heals.
+    """
+
+    nodes: tuple[NodeId, ...] = ()
+    count: int = 1
+    after_ns: Nanos = Nanos(0)
+    within_ns: Nanos | None = None
+
+    def __post_init__(self) -> None:
+        if self.count < 1:
+            raise ValueError(f"count: {self.count} is too small; it must be at least 1")
+        if self.after_ns < 0:
+            raise ValueError("after_ns: the time is negative")
+        if self.within_ns is not None and self.within_ns <= 0:
+            raise ValueError("within_ns: the time must be positive")
+
+    def matches(self, event: Occurrence, quiet_ns: int) -> bool:
+        """Return whether ``event`` counts; the same last happened ``quiet_ns`` before it."""
+        is_here = not self.nodes or event.node in self.nodes
+        return event.kind is type(self) and is_here and self._is_about(event.subject, quiet_ns)
+
+    def describe(self) -> str:
+        """Return the trigger in words, such as "200 ms after n0 is restarted"."""
+        when = f"{self.after_ns / 1e6:g} ms after" if self.after_ns else "when"
+        nth = f" (occurrence {self.count})" if self.count > 1 else ""
+        return f"{when} {' or '.join(self.nodes) or 'a node'} {self._happens()}{nth}"
+
+    def _is_about(self, subject: str, quiet_ns: int) -> bool:
+        del subject, quiet_ns
+        return True
+
+    def _happens(self) -> str:
+        raise NotImplementedError
+
+
+class LogsLine(_Trigger, frozen=True, tag="log"):
+    """A trigger: a node logs a line in which the regular expression ``pattern`` is found."""
+
+    pattern: str
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        try:
+            re.compile(self.pattern)
+        except (re.error, OverflowError, RecursionError) as error:
+            problem = f"{self.pattern!r} is not a regular expression: {error}"
+            raise ValueError(f"pattern: {problem}") from error
+
+    def _is_about(self, subject: str, quiet_ns: int) -> bool:
+        del quiet_ns
+        return re.search(self.pattern, subject) is not None
+
+    def _happens(self) -> str:
+        return f"logs {self.pattern!r}"
+
+
+class ChangesFile(_Trigger, frozen=True, tag="file"):
+    """A trigger: a node creates, writes, renames or deletes a file that matches ``glob``.
+
+    The glob is relative to the node's directory.  Only a file that has not changed for
+    ``quiet_ns`` counts, which tells rarely written files from busy ones.
+    """
+
+    glob: str
+    quiet_ns: Nanos = Nanos(0)
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if not self._parts or self.glob.startswith("/") or ".." in self._parts:
+            raise ValueError(
+                f'glob: {self.glob!r} is not a glob within the node\'s directory, like "data/*.log"'
+            )
+        if self.quiet_ns < 0:
+            raise ValueError("quiet_ns: the time is negative")
+
+    @property
+    def _parts(self) -> list[str]:
+        return [part for part in self.glob.split("/") if part not in ("", ".")]
+
+    def _is_about(self, subject: str, quiet_ns: int) -> bool:
+        return quiet_ns >= self.quiet_ns and _fits(subject.split("/"), self._parts)
+
+    def _happens(self) -> str:
+        what = "a file" if self.glob == "**" else self.glob
+        quiet = f" that was left alone for {self.quiet_ns / 1e9:g} s" if self.quiet_ns else ""
+        return f"changes {what}{quiet}"
+
+
+class Leads(_Trigger, frozen=True, tag="leader"):
+    """A trigger: a node is the leader, and another one was before (or it has restarted since)."""
+
+    def _happens(self) -> str:
+        return "becomes the leader"
+
+
+class Restarts(_Trigger, frozen=True, tag="restart"):
+    """A trigger: the process of a node is started again; it need not be ready yet."""
+
+    def _happens(self) -> str:
+        return "is restarted"
+
+
+Trigger: TypeAlias = LogsLine | ChangesFile | Leads | Restarts
+
+
+class Succession:
+    """Tells from repeated looks at who leads when the leader has changed."""
+
+    def __init__(self) -> None:
+        self._leader: NodeId | None = None
+        self._has_restarted = False
+
+    def restarted(self, node: NodeId) -> None:
+        """Note a restart; if ``node`` was the leader and leads again, it was elected anew."""
+        self._has_restarted |= node == self._leader
+
+    def is_new(self, leader: NodeId) -> bool:
+        """Note who leads now, and return whether that is a change; the first leader is none."""
+        is_new = self._leader not in (None, leader) or self._has_restarted
+        self._leader, self._has_restarted = leader, False
+        return is_new
+
+
+def _fits(path: Sequence[str], glob: Sequence[str]) -> bool:
+    """Match the parts of a path against those of a glob; "**" stands for any number of them."""
+    if not glob:
+        return not path
+    if glob[0] == "**":
+        return any(_fits(path[skipped:], glob[1:]) for skipped in range(len(path) + 1))
+    return bool(path) and fnmatchcase(path[0], glob[0]) and _fits(path[1:], glob[1:])

@@ -1,0 +1,112 @@
+"""Triggers are read from schedules, drawn from seeds, and matched against events."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from itertools import pairwise
+
+import pytest
+
+from hearsay.nemesis import schedule, toml_schedule
+from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.errors import MalformedSchedule, NobodyToHit
+from hearsay.nemesis.fault import Kill
+from hearsay.nemesis.faults.base import Scene
+from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.outage import Outage
+from hearsay.nemesis.plan import plan
+from hearsay.nemesis.target import There
+from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Occurrence, Restarts, Succession
+from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
+
+N0, N1, N2 = NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
+LIVE = Catalogue(unseen={})
+KILL = '[[fault]]\nkind = "kill"\ntarget = "there"\n'
+
+
+def test_trigger_is_read_from_toml_and_survives_json() -> None:
+    when = 'when = {event = "log", pattern = "5 s", after = "20 ms"}'
+    text = f"heal_at = 9\n{KILL}lasts = 1\ntimes = 2\n{when}"
+    read = toml_schedule.read(text, NODES, LIVE)
+    first, second, _ = read.steps
+    assert first.when == LogsLine("5 s", after_ns=Nanos(20 * MS), within_ns=Nanos(7_980 * MS))
+    assert first.describe() == "kill that node 20 ms after a node logs '5 s'"
+    assert second.repeats(first)
+    assert schedule.decode(schedule.encode(read)) == read
+
+
+@pytest.mark.parametrize(
+    ("when", "error"),
+    [
+        ("at = 1", "3: target: 'there' is the node of an event"),
+        ('when = "leader"', "4: when: 'leader' is not a table"),
+        ("when = {}", "4: event: is missing; choose one of log, file, leader, restart"),
+        ('when = {event = "lead"}', "4: event: 'lead' is unknown"),
+        ('when = {event = "log"}', "4: pattern: is missing"),
+        ('[fault.when]\nevent = "log"\npattern = "("', "6: pattern: '(' is not a regular"),
+        ('when = {event = "leader", glob = "a"}', "4: glob: unknown field; choose one of after,"),
+        ('when = {event = "file", glob = "../a"}', "4: glob: '../a' is not a glob within"),
+        ('when = {event = "restart", after = "soon"}', "4: after: 'soon' is not a time"),
+        ('when = {event = "restart", after = -1}', "4: after: the time is negative"),
+        ('when = {event = "restart", within = 0}', "4: within: the time must be positive"),
+        ('when = {event = "restart", count = 0}', "4: count: 0 is too small"),
+        ('when = {event = "restart", nodes = ["n7"]}', "4: nodes: 'n7' is not one of n0,"),
+        ('when = {event = "file", glob = "a"}', "4: event: file: simulated nodes have neither"),
+    ],
+)
+def test_bad_trigger_is_refused_with_line_and_field(when: str, error: str) -> None:
+    with pytest.raises(MalformedSchedule) as raised:
+        toml_schedule.read(KILL + when, NODES, STOCK)
+    assert str(raised.value).startswith(error)
+
+
+@pytest.mark.parametrize(
+    ("glob", "matched"),
+    [("epoch", 1), ("*", 1), ("./a/*", 1), ("**/epoch", 3), ("a/**", 2), ("**", 3), ("epo", 0)],
+)
+def test_star_stays_within_a_directory(glob: str, matched: int) -> None:
+    events = (Occurrence(ChangesFile, N0, path) for path in ("epoch", "a/epoch", "a/b/epoch"))
+    assert sum(ChangesFile(glob).matches(event, 0) for event in events) == matched
+
+
+def test_leader_is_new_if_it_is_another_or_has_restarted() -> None:
+    succession = Succession()
+    assert [succession.is_new(node) for node in (N0, N0, N1, N1)] == [False, False, True, False]
+    succession.restarted(N0)
+    assert not succession.is_new(N1)
+    succession.restarted(N1)
+    assert succession.is_new(N1)
+
+
+def test_starting_node_can_be_hit_but_makes_no_majority() -> None:
+    outage, scene = Outage.of((), starting=[N0]), Scene(NODES, None, random.Random(0), there=N0)
+    assert outage.choose(Kill(There()), scene).nodes == (N0,)
+    with pytest.raises(NobodyToHit, match="no majority"):
+        outage.choose(Kill(There()), replace(scene, there=N1))
+
+
+@pytest.mark.parametrize(
+    ("catalogue", "events"),
+    [(LIVE, {LogsLine, ChangesFile, Leads, Restarts}), (STOCK, {Leads, Restarts})],
+)
+def test_drawn_faults_wait_for_visible_events_and_never_overlap(
+    catalogue: Catalogue, events: set[type]
+) -> None:
+    drawn = set[type]()
+    for seed in range(30):
+        until = Nanos((1 + 2 * seed) * SECOND)
+        kinds = ("kill", "partition", "rolling")
+        made = plan(random.Random(seed), kinds, NODES, until, at_events=True, catalogue=catalogue)
+        check_fits(made, NODES)
+        assert all(one.end_ns <= other.at_ns <= until for one, other in pairwise(made.steps))
+        assert all(step.when is not None and step.when.within_ns for step in made.steps[1::2])
+        drawn |= {type(step.when) for step in made.steps[1::2]}
+    assert drawn == events
+
+
+def test_drawn_triggers_use_the_lines_that_the_system_names() -> None:
+    catalogue = replace(LIVE, log_events=("mine",))
+    until = Nanos(200 * SECOND)
+    made = plan(random.Random(1), ("kill",), NODES, until, at_events=True, catalogue=catalogue)
+    assert {step.when.pattern for step in made.steps if isinstance(step.when, LogsLine)} == {"mine"}
