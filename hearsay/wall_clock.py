@@ -20,6 +20,20 @@ class RunClock:
         return Nanos(time.monotonic_ns() - self.began_at)
 
 
+def monotonic_ns() -> int:
+    """Return the time of the monotonic clock that all processes of this machine share."""
+    return time.monotonic_ns()
+
+
+def origin_ns(clock: int) -> int:
+    """Return how far the kernel's clock no. ``clock`` is ahead of the monotonic one; 0 if none."""
+    try:
+        # A delay between the two readings makes the difference smaller.
+        return max(time.clock_gettime_ns(clock) - time.monotonic_ns() for _ in range(5))
+    except OSError:
+        return 0
+
+
 def utc_now() -> datetime:
     return datetime.now(UTC)
 

@@ -197,8 +197,11 @@ class Skewable(Protocol):
         shows now, if the clock can be read back.
         """
 
-    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
-        """Undo one ``impose_on_clock`` with the same condition. Do nothing if it is not active."""
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        """Undo one ``impose_on_clock`` with the same condition. Do nothing if it is not active.
+
+        Return what the node read from the clock meanwhile, if that can be observed.
+        """
 
     async def heal_clock(self, node: NodeId) -> None:
         """Lift all conditions: the clock continues from the time it shows, at its original rate."""

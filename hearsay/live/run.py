@@ -9,7 +9,6 @@ import threading
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
-from types import UnionType
 from typing import Final
 
 from hearsay.driver.planning import driver_of
@@ -23,7 +22,6 @@ from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable, UnsupportedFault
-from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.inject import check_supported
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
@@ -32,7 +30,6 @@ from hearsay.runs.seal import seal
 from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
-from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.file import on_network
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System
@@ -182,17 +179,12 @@ def _system(
     *,
     clock: RunClock,
 ) -> SystemRunner:
-    def needs_library(group: str, kinds: type | UnionType) -> bool:
-        is_planned = any(isinstance(step.fault, kinds) for step in schedule.steps)
-        return is_planned and group not in system.failpoints
-
     return SystemRunner(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
-        libfaketime=find_library() if needs_library("clock", ClockFault) else None,
     )
 
 

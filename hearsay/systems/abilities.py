@@ -40,7 +40,7 @@ from hearsay.system_under_test.control import (
     Transferable,
 )
 from hearsay.system_under_test.names import SECOND
-from hearsay.systems.faults.fake_time import LIBFAKETIME
+from hearsay.systems.faults.clock_means import CLOCK_MEANS
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.means import Means
@@ -122,7 +122,7 @@ def _means(system: System) -> Mapping[type, Means]:
     signals = Means("signals")
     table: dict[type, Means] = {
         Reconfigurable: _METHODS,
-        Skewable: LIBFAKETIME,
+        Skewable: CLOCK_MEANS,
         Powered: SUPERVISOR,
         Fillable: SUPERVISOR,
         DiskFaulty: SUPERVISOR,

@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import os
 import random
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
@@ -17,7 +17,6 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.mistakes import UserCodeFailed
-from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.conditions import Condition
@@ -31,8 +30,7 @@ from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
 from hearsay.systems.events import EventWatch
-from hearsay.systems.faults.clocks import NO_CLOCK_FAULTS, FakeClocks
-from hearsay.systems.faults.fake_time import who_is_deaf
+from hearsay.systems.faults.clocks import starting
 from hearsay.systems.faults.firewall import Firewall
 from hearsay.systems.faults.machines import Machines
 from hearsay.systems.faults.named_files import OUTPUT
@@ -85,7 +83,6 @@ class SystemRunner(Linked, Machines, Operator):
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
-        libfaketime: Path | None = None,
     ) -> None:
         """Make the network, without starting anything.
 
@@ -98,7 +95,6 @@ class SystemRunner(Linked, Machines, Operator):
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the lines of the nodes' logs.
             faults: Those that may be injected. Some need means that are set up before nodes start.
-            libfaketime: The path of that library; ``None`` if no planned fault needs it.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -127,7 +123,7 @@ class SystemRunner(Linked, Machines, Operator):
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
-        self._clocks = FakeClocks(libfaketime)
+        self._clocks = {}
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self.logs: Final = LogFollower(logs, (clock or RunClock()).now)
         self.events: Final = EventWatch(
@@ -302,16 +298,15 @@ class SystemRunner(Linked, Machines, Operator):
 
         Raises:
             ProcessFailed: A node does not start.
-            UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
+            UnsupportedFault: The clocks of a node cannot be made wrong, as a fault needs.
         """
         has_crashed = any(node in self._crashes and not self._runs(node) for node in nodes)
-        with self._clocks.starting(nodes, is_first=not self._is_set_up):
+        clocks = {node: self._clocks[node] for node in nodes if node in self._clocks}
+        async with starting(clocks, self._first_processes, is_first=not self._is_set_up):
             await self._start_side_by_side(nodes)
         if self._is_set_up and len(self.nodes) == 1:
             recovery = self._await_recovery(self.nodes[0], keeps_clients_out=has_crashed)
             await self._unless_hurried(recovery)
-        if self._clocks.library is not None:
-            await self._require_library(nodes, "libfaketime", NO_CLOCK_FAULTS)
 
     async def _await_recovery(self, node: NodeId, *, keeps_clients_out: bool) -> None:
         """Wait until the only node is ready, or down again.
@@ -369,17 +364,6 @@ class SystemRunner(Linked, Machines, Operator):
             if not start.cancelled():
                 with suppress(ProcessFailed):  # The journal already says that it did not start.
                     start.result()
-
-    async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
-        """Raise ``UnsupportedFault`` if LD_PRELOAD failed to load ``library`` into any node.
-
-        The error's message begins with ``problem``, in which "{}" stands for the node.
-        """
-        for node in nodes:
-            process = self._members[node].process
-            assert process is not None, "preloading needs a node that Hearsay itself started"
-            if (deaf := await asyncio.to_thread(who_is_deaf, process.pid, library)) is not None:
-                raise UnsupportedFault(f"{problem.format(node)}: {deaf}")
 
     async def _start(self, node: NodeId) -> None:
         member = self._members[node]
@@ -599,7 +583,8 @@ class SystemRunner(Linked, Machines, Operator):
             if node.user is not None:
                 hand_over(node.directory, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
-            process = process_of(node, self._environment(node), self._died, self._supervise(node))
+            environment = self._prepare_clock(node, command)
+            process = process_of(node, environment, self._died, self._supervise(node))
             supply, own = self._supplies.get(name), self._network.host(name)
             self._members[name] = Member(self.guarded, node, process, command, supply, host=own)
             process.on_start = partial(self.events.started, name)
@@ -613,10 +598,6 @@ class SystemRunner(Linked, Machines, Operator):
         # The proxies lead to these ports even while the node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
         self._network.plug_in(node)
-
-    def _environment(self, node: Node) -> Mapping[str, str]:
-        """Return the environment variables that a node gets in addition to the inherited ones."""
-        return self._clocks.environment(NodeId(node.name), node.directory)
 
     def _first_processes(self) -> Mapping[str, int]:
         """Map each running node that Hearsay started to the ID of its top-level process."""

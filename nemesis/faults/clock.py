@@ -39,9 +39,9 @@ class ClockFault(NodeFault, frozen=True):
         return together((Evidence(self._words(), shown.effect), shown))
 
     async def undo(self, nodes: Sequence[NodeId], system: Skewable) -> Evidence:
-        for node in nodes:
-            await system.lift_from_clock(node, self.condition())
-        return Evidence(f"let the clocks of {', '.join(nodes)} run normally again")
+        read = together([await system.lift_from_clock(node, self.condition()) for node in nodes])
+        words = f"let the clocks of {', '.join(nodes)} run normally again"
+        return together((Evidence(words, read.effect), read))
 
 
 class BumpClock(ClockFault, frozen=True, tag="bump-clock"):

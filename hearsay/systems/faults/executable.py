@@ -1,24 +1,38 @@
-"""Determine from a program's ELF file whether a preloaded library can affect the program."""
+"""Read 64-bit, little-endian ELF files, and tell from a program's file how it gets the time."""
 
 from __future__ import annotations
 
 import mmap
 import struct
-from collections.abc import Iterator
+from collections.abc import Mapping
+from enum import Enum
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 _MAGIC: Final = b"\x7fELF\x02\x01"
-"""The first bytes of a 64-bit, little-endian ELF file; no other kind is examined."""
 _INTERPRETER: Final = 3
 """The type of the segment that names the dynamic loader (PT_INTERP)."""
+_GO_SECTIONS: Final = (b".go.buildinfo", b".note.go.buildid", b".gopclntab")
 
 
-def why_deaf(program: Path) -> str | None:
-    """Return why ``program`` ignores preloaded libraries: "is a Go program, ..."; else ``None``.
+class Build(Enum):
+    """A kind of program that libfaketime cannot serve; the value says why."""
 
-    Such a library replaces functions of the C library, so it reaches only programs that load the C
-    library and call it.
+    GO = "is a Go program, which bypasses any preloaded library"
+    STATIC = "is statically linked, so that no library can be loaded into it"
+    JEMALLOC = "uses jemalloc, which clashes with libfaketime"
+
+
+class Part(NamedTuple):
+    """A segment or section: its type, and where it lies in the file."""
+
+    kind: int
+    start: int
+    end: int
+
+
+def build_of(program: Path) -> Build | None:
+    """Return why libfaketime cannot serve ``program``; ``None`` if it can, or for a script.
 
     Raises:
         OSError: The file cannot be read.
@@ -27,32 +41,39 @@ def why_deaf(program: Path) -> str | None:
         if file.read(len(_MAGIC)) != _MAGIC:
             return None
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            if b".go.buildinfo" in _sections(data):
-                return "is a Go program, whose system calls bypass any preloaded library"
-            if _INTERPRETER not in _segments(data):
-                return "is statically linked, so that no library can be loaded into it"
+            named = sections(data)
+            if any(name in named for name in _GO_SECTIONS):
+                return Build.GO
+            if all(segment.kind != _INTERPRETER for segment in segments(data)):
+                return Build.STATIC
+            if (names := named.get(b".dynstr")) and b"libjemalloc" in data[names.start : names.end]:
+                return Build.JEMALLOC
     return None
 
 
-def _segments(data: mmap.mmap) -> Iterator[int]:
-    """Yield the type of each segment of an ELF file."""
-    (at,) = struct.unpack_from("<Q", data, 32)
-    size, count = struct.unpack_from("<HH", data, 54)
-    for number in range(count):
-        yield struct.unpack_from("<I", data, at + number * size)[0]
+def segments(data: bytes | mmap.mmap) -> list[Part]:
+    """Return the segments of an ELF file."""
+    at, size, count = struct.unpack_from("<Q14xHH", data, 32)
+    headers = (struct.unpack_from("<I4xQ16xQ", data, at + n * size) for n in range(count))
+    return [Part(kind, start, start + length) for kind, start, length in headers]
 
 
-def _sections(data: mmap.mmap) -> Iterator[bytes]:
-    """Yield the name of each section of an ELF file.
+def sections(data: bytes | mmap.mmap) -> Mapping[bytes, Part]:
+    """Return the sections of an ELF file by their names; none if their headers were cut off.
 
     A section's header holds the offset of its name within another section, the string table, whose
     number is in the file's header.
     """
-    (at,) = struct.unpack_from("<Q", data, 40)
-    size, count, names = struct.unpack_from("<HHH", data, 58)
-    if not count:
-        return
-    (text,) = struct.unpack_from("<Q", data, at + names * size + 24)
-    for number in range(count):
-        (name,) = struct.unpack_from("<I", data, at + number * size)
-        yield data[text + name : data.find(b"\0", text + name)]
+    at, size, count, names = struct.unpack_from("<Q10xHHH", data, 40)
+    if names >= count or at + count * size > len(data):
+        return {}
+    headers = [struct.unpack_from("<II16xQQ", data, at + n * size) for n in range(count)]
+    return {
+        string_at(data, headers[names][2] + name): Part(kind, start, start + length)
+        for name, kind, start, length in headers
+    }
+
+
+def string_at(data: bytes | mmap.mmap, start: int) -> bytes:
+    """Return the bytes from ``start`` to the next zero."""
+    return data[start : data.find(b"\0", start)]

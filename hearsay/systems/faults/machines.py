@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
 from hearsay.nemesis.fault import CrashAt, Fault, LosePower
+from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.system_under_test.control import (
     Evidence,
@@ -23,7 +24,8 @@ from hearsay.system_under_test.machine import (
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.base import all_of
-from hearsay.systems.faults.clocks import FakeClocks
+from hearsay.systems.faults.clock_means import library_for
+from hearsay.systems.faults.clocks import NodeClock
 from hearsay.systems.faults.crash_points import CrashPoints
 from hearsay.systems.faults.damage import STEADY_S, Damaged
 from hearsay.systems.faults.faulty_disk import FaultyDisk
@@ -45,12 +47,12 @@ class Machines(Damaged):
     """A base class for all faults of a node's machine; subclasses set the attributes below.
 
     What ``System.failpoints`` and ``System.damage`` cover is left to the system.  The rest is done
-    from outside, by ``FakeClocks`` and ``Damaged``.
+    from outside, by ``NodeClock`` and ``Damaged``.
     """
 
     guarded: GuardedSystem
     _members: dict[NodeId, Member]
-    _clocks: FakeClocks
+    _clocks: dict[NodeId, NodeClock]
     _faults: Collection[Fault]
     _supervisors: dict[NodeId, Supervisor]
     _supplies: dict[NodeId, PowerSupply]
@@ -83,6 +85,8 @@ class Machines(Damaged):
             supply = PowerSupply(node.directory, self.guarded.system)
             self._supplies[name] = supply
             handlers += supply.handlers
+        if clock := self._clocks.get(name):
+            handlers += clock.handlers
         return handlers
 
     def _supervise(self, node: Node) -> Supervisor | None:
@@ -95,22 +99,31 @@ class Machines(Damaged):
 
     # --- clocks ----------------------------------------------------------------
 
+    def _prepare_clock(self, node: Node, command: Sequence[str]) -> Mapping[str, str]:
+        """Make the clock of ``node`` if the run needs it; return the variables for ``command``."""
+        if not self._planned_faults("clock", ClockFault):
+            return {}
+        file = node.directory.with_name(f"{node.name}.faketime")  # Out of reach of disk faults.
+        self._clocks[NodeId(node.name)] = clock = NodeClock(node.name, library_for(command), file)
+        return clock.environment
+
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         if self._injects("clock"):
             return await self._members[node].failpoints.impose(condition)
-        return await self._clocks.impose_on_clock(node, condition)
+        await self._clocks[node].impose(condition)
+        return Evidence()
 
-    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         if self._injects("clock"):
             await self._members[node].failpoints.lift(condition)
-        else:
-            await self._clocks.lift_from_clock(node, condition)
+            return Evidence()
+        return await self._clocks[node].lift(condition)
 
     async def heal_clock(self, node: NodeId) -> None:
         if self._injects("clock"):
             await self._members[node].failpoints.impose(SteadyClock())
-        else:
-            await self._clocks.heal_clock(node)
+        elif node in self._clocks:
+            await self._clocks[node].heal()
 
     # --- disks -----------------------------------------------------------------
 

@@ -6,7 +6,8 @@ import ctypes
 import errno
 import os
 import stat
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 from typing import Final, TypeVar
@@ -111,9 +112,15 @@ class Call:
 
     def read(self, address: int, size: int) -> bytes:
         """Return up to ``size`` bytes of the caller's memory; raise ``OSError`` if unmapped."""
-        memory = self._look(lambda: os.open(f"/proc/{self.thread}/mem", os.O_RDONLY))
-        try:
+        with self.memory() as memory:
             return os.pread(memory, size, ctypes.c_long(address).value)
+
+    @contextmanager
+    def memory(self) -> Iterator[int]:
+        """Yield a descriptor of the caller's memory, which can also write to read-only pages."""
+        memory = self._look(lambda: os.open(f"/proc/{self.thread}/mem", os.O_RDWR))
+        try:
+            yield memory
         finally:
             os.close(memory)
 

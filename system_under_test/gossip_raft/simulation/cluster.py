@@ -317,8 +317,9 @@ class SimulatedCluster:
         self.clocks[node].impose(condition)
         return Evidence(effect=True)
 
-    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         self.clocks[node].lift(condition)
+        return Evidence()
 
     async def heal_clock(self, node: NodeId) -> None:
         self.clocks[node].heal()

@@ -1,0 +1,109 @@
+"""Compute how wrong a node's clock is at a given time, from the conditions imposed on it.
+
+All times are nanoseconds; ``now`` is the true monotonic time.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import assert_never
+
+from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
+from hearsay.system_under_test.names import PPM
+
+
+@dataclass(slots=True, eq=False)
+class Imposed:
+    """A condition that has been active ``since`` some time.
+
+    ``seen`` says what the clock showed when the node last read it while the condition made it
+    wrong; it is empty until then.
+    """
+
+    condition: ClockCondition
+    since: int
+    seen: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Setting:
+    """How wrong a clock is at one moment.
+
+    Attributes:
+        offset_ns: How far jumps have put it ahead, or behind if negative.
+        gained_ns: How far drifts have put it ahead, in addition.
+        ppm: By how many parts per million it runs too fast.
+        until: The time of its next jump, if one is already known.
+        causes: The conditions that contribute; a strobe does so only while it is ahead.
+    """
+
+    offset_ns: int
+    gained_ns: int
+    ppm: int
+    until: int | None
+    causes: tuple[Imposed, ...]
+
+    def note_reading(self, off_ns: int | None) -> None:
+        """Record in the causes that the node read the clock, which was ``off_ns`` ahead."""
+        facts = [] if off_ns is None else [f"was off by {round(off_ns / 1e6):+,} ms"]
+        if self.ppm or not facts:
+            facts.append(f"ran at {1 + self.ppm / PPM:g} times the true speed")
+        for cause in self.causes:
+            cause.seen = " and ".join(facts)
+
+
+class Deviation:
+    """The conditions of one clock.  It keeps what bumps and drifts have added, once they end."""
+
+    def __init__(self) -> None:
+        self.imposed: list[Imposed] = []
+        self._bumped_ns = 0
+        self._gained_ns = 0
+        self._changed = 0
+
+    def impose(self, condition: ClockCondition, now: int) -> None:
+        self._advance(now)
+        self.imposed.append(Imposed(condition, self._changed))
+
+    def lift(self, imposed: Imposed, now: int) -> None:
+        """End ``imposed``, unless it has ended already."""
+        if imposed in self.imposed:
+            self._advance(now)
+            self.imposed.remove(imposed)
+            if isinstance(imposed.condition, Bumped):
+                self._bumped_ns += imposed.condition.offset_ns
+
+    def at(self, now: int) -> Setting:
+        """Return the setting at ``now``, or at the latest change if that is later."""
+        now = max(now, self._changed)
+        offset_ns, ppm = self._bumped_ns, 0
+        causes: list[Imposed] = []
+        jumps: list[int] = []
+        for imposed in self.imposed:
+            match condition := imposed.condition:
+                case Bumped() | Skewed():
+                    offset_ns += condition.offset_ns
+                case Drifting():
+                    ppm += condition.ppm
+                case Strobing():
+                    turn = (now - imposed.since) // condition.period_ns
+                    jumps.append(imposed.since + (turn + 1) * condition.period_ns)
+                    if turn % 2:
+                        continue
+                    offset_ns += condition.offset_ns
+                case _:
+                    assert_never(condition)
+            causes.append(imposed)
+        # Several drifts add up and could stop the clock, so it keeps a tenth of its speed.
+        ppm = max(ppm, PPM // 10 - PPM)
+        return Setting(
+            offset_ns=offset_ns,
+            gained_ns=self._gained_ns + (now - self._changed) * ppm // PPM,
+            ppm=ppm,
+            until=min(jumps, default=None),
+            causes=tuple(causes),
+        )
+
+    def _advance(self, now: int) -> None:
+        self._gained_ns = self.at(now).gained_ns
+        self._changed = max(now, self._changed)

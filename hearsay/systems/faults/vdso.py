@@ -1,0 +1,135 @@
+"""Plan the changes to a vDSO that make a process read its clocks from a lease (x86-64).
+
+The vDSO is a small library that the kernel maps into every process, and from which even Go and
+static programs get the time.  What follows its loaded segment is not needed at run time::
+
+    | headers, symbols, code | section headers, then padding to the end of the page |
+          | jumps                                       | STUB | lease | origins |
+          '---------------------------------------------^
+
+The section headers alone take about 1,000 bytes, so the stub fits even without any padding.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from hearsay.systems.faults.executable import sections, segments, string_at
+
+STUB: Final = bytes.fromhex(
+    "f30f1efaeb2000000000000000000000f30f1efaeb3800000000000000000000f30f1efaeb5c83ff0c731bb8"
+    "f30800000fa3f8731156e85c0000005e4889064889560831c0c3b8e40000000f05c3574885f6740931ffb860"
+    "0000000f05bf00000000e8300000005f4885ff741248890789d031d2b9e8030000f7f14889470831c0c357bf"
+    "00000000e80a0000005f4885ff7403488907c34189f84883ec10bf010000004889e6b8e40000000f05415958"
+    "4d69c900ca9a3b4901c14c8b159f0000004d39d17c26bf59415348488d358e0000004489c2b89e0000000f05"
+    "85c074da83f8fc74d54c8b1574000000488b35750000004c89c84829f07d0231c04801c6480faf0570000000"
+    "4899b940420f0048f7f94801f048030554000000b921080000440fa3c1720f483b0552000000480f4c054a00"
+    "00004c3b15230000000f8577ffffff488d0d3e0000004a0304c131d2b900ca9a3b48f7f1c3cccccccccccccc"
+)
+"""The machine code of ``vdso.s``."""
+ASK: Final = 0x48534159
+"""The stub calls ``arch_prctl(ASK, address of its lease, clock)`` when its lease has run out."""
+CLOCKS: Final = range(12)
+WALL_CLOCKS: Final = (0, 5, 11)
+"""CLOCK_REALTIME, its coarse twin, and CLOCK_TAI: the clocks that may go back."""
+
+_ENTRIES: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
+"""Where each function begins in the stub."""
+_ENDBR64: Final = bytes.fromhex("f30f1efa")
+_PADDING: Final = tuple(map(bytes.fromhex, ("90", "cc", "0f1f", "6690", "660f1f", "662e", "6666")))
+"""The first bytes of the instructions with which assemblers fill the gaps between functions."""
+_JUMP: Final = struct.Struct("<Bi")
+_SYMBOL: Final = struct.Struct("<I4xQQ")
+"""A symbol's name, address and size."""
+
+
+class Lease(NamedTuple):
+    """What the clocks show from ``since`` to ``until``, in nanoseconds of true monotonic time.
+
+    At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
+    Monotonic clocks show at least ``floor``, plus their origin.
+    """
+
+    until: int
+    since: int
+    error: int
+    ppm: int
+    floor: int
+
+    def pack(self) -> bytes:
+        return struct.pack("<5q", *self)
+
+
+NO_LEASE: Final = Lease(0, 0, 0, 0, 0)
+
+
+class Edit(NamedTuple):
+    """Bytes to be written at an offset in the vDSO."""
+
+    at: int
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Patch:
+    """The edits for one kernel's vDSO.
+
+    Attributes:
+        stub: Adds the stub with its data.
+        jumps: Lead every caller of the three functions to the stub.
+        symbol: Leads only those to the stub who have yet to look up ``clock_gettime``.
+    """
+
+    stub: Edit
+    jumps: tuple[Edit, ...]
+    symbol: Edit
+
+
+class UnknownLayout(Exception):
+    """A vDSO cannot be patched; the message says what it lacks."""
+
+
+def plan_patch(image: bytes, origins: Sequence[int]) -> Patch:
+    """Return the edits for the vDSO ``image``.
+
+    ``origins`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
+    clock.
+
+    Raises:
+        UnknownLayout: A function is missing, or there is no room.
+    """
+    stub = STUB + NO_LEASE.pack() + struct.pack(f"<{len(CLOCKS)}q", *origins)
+    at = (len(image) - len(stub)) & ~15
+    if at < max(segment.end for segment in segments(image)):
+        raise UnknownLayout(f"has no room for {len(stub)} more bytes")
+    jumps, symbols = [], {}
+    for function, entry in _ENTRIES.items():
+        symbols[function], start, size = _find(image, function)
+        end = start + size
+        if image.startswith(_ENDBR64, start):  # An indirect call must land on this instruction.
+            start += len(_ENDBR64)
+        after = start + _JUMP.size
+        # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
+        if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
+            raise UnknownLayout(f"has no room for a jump in {function}")
+        jumps.append(Edit(start, _JUMP.pack(0xE9, at + entry - after)))
+    address = struct.pack("<Q", at + _ENTRIES["clock_gettime"])
+    return Patch(
+        stub=Edit(at, stub), jumps=tuple(jumps), symbol=Edit(symbols["clock_gettime"] + 8, address)
+    )
+
+
+def _find(image: bytes, function: str) -> tuple[int, int, int]:
+    """Return the offset of a function's symbol, the offset of its code, and the size of that."""
+    named = sections(image)
+    if (symbols := named.get(b".dynsym")) and (names := named.get(b".dynstr")):
+        for at in range(symbols.start, symbols.end, _SYMBOL.size):
+            name, start, size = _SYMBOL.unpack_from(image, at)
+            if string_at(image, names.start + name) == f"__vdso_{function}".encode():
+                if start + size > len(image):
+                    raise UnknownLayout("is not linked to address 0")
+                return at, start, size
+    raise UnknownLayout(f"has no function {function}")
