@@ -70,6 +70,8 @@ TRIALS: Final = (
         "--system etcd --workload lock --option hold-ms=4000 --faults none --time 15 --set lease=2",
         "other owners held the lock",
     ),
+    Trial("--system etcd --faults clock,skew,strobe,drift --time 25"),
+    Trial("--system etcd --faults clock,skew,strobe,drift,kill --time 25"),
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),

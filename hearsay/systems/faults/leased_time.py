@@ -112,7 +112,10 @@ class LeasedTime:
 def vdso_obstacle() -> str | None:
     """Try whether the vDSO can be patched on this machine; if not, return the reason."""
     if (machine := os.uname().machine) != "x86_64":
-        return f"Hearsay patches the vDSO only on x86-64, not on {machine}"
+        return (
+            f"Hearsay patches the vDSO only on x86-64, not on {machine}; use such a machine, or a"
+            " program that libfaketime can serve"
+        )
     try:
         at = _plan_patch().stub.at + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:

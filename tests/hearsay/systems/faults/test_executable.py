@@ -1,4 +1,4 @@
-"""The harness can tell from an executable file whether a preloaded clock library affects it."""
+"""The harness can tell from an executable file whether libfaketime can serve it."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.systems.faults.executable import why_deaf
+from hearsay.systems.faults import fake_time
+from hearsay.systems.faults.clock_means import library_for
+from hearsay.systems.faults.executable import Build, build_of
 
 HEADER = 64
 SEGMENT, SECTION = 56, 64
 
 
 def elf(sections: tuple[bytes, ...], segments: tuple[int, ...]) -> bytes:
-    """Return the smallest ELF file with these sections and kinds of segments."""
+    """Return an ELF file with these segments and sections; each section holds all names."""
     names = (b"", *sections, b".shstrtab")
     text = b"\0".join(names) + b"\0"
     segments_at = HEADER
@@ -28,31 +30,47 @@ def elf(sections: tuple[bytes, ...], segments: tuple[int, ...]) -> bytes:
     table = b"".join(struct.pack("<I", kind).ljust(SEGMENT, b"\0") for kind in segments)
     for name in names:
         where = struct.pack("<I", text.index(name + b"\0") if name else 0).ljust(24, b"\0")
-        table_entry = (where + struct.pack("<Q", text_at)).ljust(SECTION, b"\0")
+        table_entry = (where + struct.pack("<QQ", text_at, sections_at - text_at)).ljust(
+            SECTION, b"\0"
+        )
         text += table_entry
     return header + table + text
 
 
 @pytest.mark.parametrize(
-    ("sections", "segments", "why"),
+    ("sections", "segments", "build"),
     [
-        ((b".text", b".go.buildinfo"), (1,), "is a Go program"),
-        ((b".text", b".go.buildinfo"), (3, 1), "is a Go program"),
-        ((b".text",), (1,), "is statically linked"),
-        ((b".text",), (3, 1), None),
+        ((b".text", b".go.buildinfo"), (1,), Build.GO),
+        ((b".text", b".go.buildinfo"), (3, 1), Build.GO),
+        ((b".text",), (1,), Build.STATIC),
+        ((b".dynstr", b"libjemalloc.so.2"), (3, 1), Build.JEMALLOC),
+        ((b".dynstr", b"libc.so.6"), (3, 1), None),
     ],
 )
-def test_program_that_bypasses_the_c_library_is_deaf(
-    tmp_path: Path, sections: tuple[bytes, ...], segments: tuple[int, ...], why: str | None
+def test_build_is_read_from_the_file(
+    tmp_path: Path, sections: tuple[bytes, ...], segments: tuple[int, ...], build: Build | None
 ) -> None:
     program = tmp_path / "program"
     program.write_bytes(elf(sections, segments))
-    found = why_deaf(program)
-    assert found is None if why is None else str(found).startswith(why)
+    assert build_of(program) is build
 
 
-def test_python_hears_and_a_script_is_judged_by_what_it_starts(tmp_path: Path) -> None:
-    assert why_deaf(Path(sys.executable)) is None
+def test_python_is_ordinary_and_a_script_is_judged_by_what_it_starts(tmp_path: Path) -> None:
+    assert build_of(Path(sys.executable)) is None
     script = tmp_path / "script"
     script.write_text("#!/bin/sh\n", encoding="utf-8")
-    assert why_deaf(script) is None
+    assert build_of(script) is None
+
+
+def test_libfaketime_is_kept_from_go_and_from_jemalloc_behind_a_wrapper(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(fake_time.VARIABLE, "library")
+    go, redis = tmp_path / "go", tmp_path / "redis"
+    go.write_bytes(elf((b".go.buildinfo",), (3, 1)))
+    redis.write_bytes(elf((b".dynstr", b"libjemalloc.so.2"), (3, 1)))
+    go.chmod(0o755)
+    redis.chmod(0o755)
+    assert library_for([str(go)]) is None
+    assert library_for(["sh", "-c", f"exec {redis} redis.conf"]) is None
+    assert library_for([sys.executable, "--backup-by", str(go)]) == Path("library")
