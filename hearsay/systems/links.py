@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hearsay.nemesis.errors import USE_HOSTS, CannotBite
+from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.systems.network import Network
@@ -29,13 +30,14 @@ class Linked:
                 has ever reached another one through the harness.
         """
         between_nodes = all(CLIENTS not in {link.source, link.target} for link in links)
-        if between_nodes and not self._network.links.carries_peers:
-            otherwise = f"; or else {USE_HOSTS}" if self._network.host(CLIENTS) is None else ""
+        layer = self._network.links
+        if between_nodes and not layer.carries_peers:
+            otherwise = f"; or else {USE_HOSTS}" if isinstance(layer, ProxyLayer) else ""
             raise CannotBite(
                 "no node has ever reached another one through Hearsay's network; the system must"
                 f" use the addresses of Node.address_of() or Node.peers{otherwise}"
             )
-        await self._network.links.impose(links, condition)
+        await layer.impose(links, condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         return await self._network.links.lift(links, condition)
