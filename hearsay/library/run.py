@@ -170,8 +170,10 @@ def make_run(
                 system=system,
                 stop_on_violation=stop_on_violation,
             )
-            on_hosts = system.network == "hosts"
-            incomplete = run_isolated(live, watching) if on_hosts else _complete(live(watching))
+            if system.network == "hosts":
+                incomplete = run_isolated(live, watching, run.path)
+            else:
+                incomplete = _complete(live(watching))
         with watcher.checking() as progress:
             judged = judge_run(store, run, budget_of(check_seconds, progress))
         is_doubtful = isinstance(judged.overall, Inconclusive) and incomplete is None

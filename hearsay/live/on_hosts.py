@@ -5,22 +5,35 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from pathlib import Path
+from typing import Any, Final, TypeVar
 
 from hearsay.driver.driver import Phase
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event
 from hearsay.histories.op import Nanos
 from hearsay.live.executor import Watcher
+from hearsay.system_under_test.processes import linux
 from hearsay.systems.hosts.isolation import Tell, isolated
 
 Answer = TypeVar("Answer")
 
+_SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108  No file is made there.
+
 
 def run_isolated(
-    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher
+    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher, directory: Path
 ) -> Answer:
-    """Return the result of ``live``, run in a child process; ``watcher`` is called in this one."""
+    """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.
+
+    ``directory`` is that of the run.
+    """
+
+    def work(tell: Tell) -> Answer:
+        # Programs name shared memory after process IDs, which are the same in parallel runs.
+        if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
+            linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
+        return asyncio.run(live(_Reporter(tell)))
 
     def hear(news: bytes | tuple[Phase, Nanos]) -> None:
         if isinstance(news, bytes):
@@ -28,7 +41,7 @@ def run_isolated(
         else:
             watcher.enter_phase(*news)
 
-    return isolated(lambda tell: asyncio.run(live(_Reporter(tell))), hear)
+    return isolated(work, hear)
 
 
 @dataclass(frozen=True, slots=True)

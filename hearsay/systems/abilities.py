@@ -41,6 +41,7 @@ from hearsay.system_under_test.control import (
 )
 from hearsay.system_under_test.names import SECOND
 from hearsay.systems.faults.clock_means import CLOCK_MEANS
+from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.means import Means
@@ -61,6 +62,7 @@ _TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custo
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
 _METHODS: Final = Means("the system's methods")
+_SWITCH: Final = Means("a packet switch", lambda _: why_no_hosts())
 
 _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
@@ -128,7 +130,7 @@ def _means(system: System) -> Mapping[type, Means]:
         DiskFaulty: SUPERVISOR,
         Crashable: SUPERVISOR,
         Damageable: Means("changing files"),
-        LinkFault: Means("a packet switch" if system.network == "hosts" else "proxies"),
+        LinkFault: _SWITCH if system.network == "hosts" else Means("proxies"),
         Terminable: signals,
         Pausable: _METHODS if overrides(system, "pause") else signals,
         Killable: _METHODS if overrides(system, "kill") else signals,

@@ -25,7 +25,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
-from typing import Any, Final, NoReturn, TypeAlias, TypeVar
+from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 
 from hearsay.errors import EnvironmentFailure, HearsayError
 from hearsay.system_under_test.processes import linux
@@ -37,7 +37,9 @@ Tell: TypeAlias = Callable[[Any], None]
 
 _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 _NAMESPACES: Final = linux.NEW_NET | linux.NEW_UTS | linux.NEW_MOUNT | linux.NEW_PID | linux.NEW_IPC
+_PR_SET_DUMPABLE: Final = 4
 _NEWS, _ANSWER, _ERROR = range(3)
+_IS_WORKER: Final = threading.Event()
 _KILLED: Final = 128
 """As in shells, an exit code that is this much more than a signal's number stands for it."""
 
@@ -46,37 +48,42 @@ def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Ans
     """Return ``work(tell)``, called in new namespaces; ``hear`` gets here what it tells there.
 
     ``work`` has no network, and gets the SIGINT and SIGTERM of this process.  What it changes in
-    memory is lost.  Nothing that it has started is left when this function returns.
+    memory is lost.  Nothing that it has started is left once its answer is here.
 
     Raises:
         OSError: The namespaces cannot be made.
-        EnvironmentFailure: The worker died.
+        EnvironmentFailure: The worker died, or the child has threads after all.
         BaseException: Whatever ``work`` raised.
     """
     ours, theirs = Pipe()
     _flush()
-    with ours, theirs:
-        keeper = _fork(partial(_keep, os.getpid(), work, theirs), theirs)
-        theirs.close()
-        kind, content = _NEWS, None
+    with ours:
+        with theirs:
+            keeper = _fork(partial(_keep, os.getpid(), work, theirs), theirs)
+        last: tuple[int, Any] | None = None
         try:
             with _forwarding_signals(ours) as forwarded, suppress(EOFError, ConnectionResetError):
-                while kind == _NEWS:
-                    kind, content = ours.recv()
-                    if kind == _NEWS:
-                        hear(content)
+                while (message := ours.recv())[0] == _NEWS:
+                    hear(message[1])
+                last = message
         finally:
-            ours.close()  # This ends a worker that still runs.
+            if last is None:
+                os.kill(keeper, signal.SIGKILL)
             code = os.waitstatus_to_exitcode(os.waitpid(keeper, 0)[1])
-    if kind == _ANSWER:
-        answer: Answer = content  # type: ignore[assignment]
-        return answer
-    if isinstance(content, BaseException) and kind == _ERROR:
-        raise content
+    if last is not None:
+        kind, content = last
+        if kind == _ERROR:
+            raise content
+        return cast("Answer", content)
     status = _KILLED - code if code > _KILLED else code
     if -status in forwarded:  # It was meant for this process, and would have ended it.
         signal.raise_signal(-status)
     raise EnvironmentFailure(f"the process that makes the run {describe(status)}")
+
+
+def is_isolated() -> bool:
+    """Return whether this is a worker of ``isolated``."""
+    return _IS_WORKER.is_set()
 
 
 @contextmanager
@@ -138,7 +145,13 @@ def _enter_namespaces() -> None:
     if user == 0:  # In a user namespace, root could not become ``System.user``.
         linux.unshare(_NAMESPACES)
     else:  # We get every capability there, but stay who we are: some databases refuse root.
+        if len(list(Path("/proc/self/task").iterdir())) > 1:
+            raise EnvironmentFailure(
+                "--network hosts: a library of this process starts threads in each forked child, as"
+                " gRPC does while a channel is open; close its connections before the run"
+            )
         linux.unshare(_NAMESPACES | linux.NEW_USER)
+        linux.call_libc("prctl", _PR_SET_DUMPABLE, 1)  # After setuid, these files would be root's.
         Path("/proc/self/setgroups").write_text("deny")
         Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
         Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
@@ -164,6 +177,7 @@ def _reap_until(child: int) -> int:
 
 
 def _work(work: Callable[[Tell], object], caller: Connection) -> int:
+    _IS_WORKER.set()
     threading.Thread(target=_obey, args=(caller,), name="signals", daemon=True).start()
     try:
         answer = work(lambda news: caller.send((_NEWS, news)))

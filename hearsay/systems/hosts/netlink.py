@@ -15,7 +15,7 @@ _ACKNOWLEDGED_REQUEST, _CREATE = 0x5, 0x600
 _UP, _NO_ARP = 0x1, 0x80
 _MAC, _NAME, _KIND_AND_DATA, _NAMESPACE = 1, 3, 18, 28  # The attributes of a link.
 _KIND, _DATA, _PEER = 1, 2, 1
-_REMOTE, _LOCAL = 1, 2  # The attributes of an address.
+_LOCAL = 2  # An attribute of an address.
 _DESTINATION, _THROUGH = 1, 4  # The attributes of a route.
 _MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST = 254, 4, 253, 1
 
@@ -36,11 +36,10 @@ def bring_up(name: str) -> None:
     _request(_NEW_LINK, _link(name, _UP))
 
 
-def add_address(name: str, address: str, reaches: str, prefix_bits: int) -> None:
-    """Give an interface an IPv4 ``address``, and a route to ``reaches``/``prefix_bits``."""
+def add_address(name: str, address: str, prefix_bits: int) -> None:
+    """Give an interface an IPv4 address, and with it a route to its subnet."""
     head = struct.pack("=BBxxI", socket.AF_INET, prefix_bits, socket.if_nametoindex(name))
-    local = _attribute(_LOCAL, socket.inet_aton(address))
-    _request(_NEW_ADDRESS, head + local + _attribute(_REMOTE, socket.inet_aton(reaches)), _CREATE)
+    _request(_NEW_ADDRESS, head + _attribute(_LOCAL, socket.inet_aton(address)), _CREATE)
 
 
 def add_route(name: str, reaches: str, prefix_bits: int) -> None:

@@ -12,7 +12,7 @@ import asyncio
 import itertools
 import os
 import random
-import socket
+import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -28,7 +28,7 @@ from hearsay.system_under_test.control import CLIENTS
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.hosts import netlink
 from hearsay.systems.hosts.host import HARNESS, Host, follow_tasks, on, stay_on
-from hearsay.systems.hosts.isolation import isolated
+from hearsay.systems.hosts.isolation import is_isolated, isolated
 from hearsay.systems.interface.node import Node
 
 SUBNET: Final = IPv4Network("10.77.0.0/24")
@@ -56,8 +56,7 @@ class Hosts:
         Raises:
             OSError: The kernel refuses.
         """
-        assert os.getppid() == 1, "the machine's own network must never be changed"
-        assert [name for _, name in socket.if_nameindex() if name == _INTERFACE] == []
+        assert is_isolated(), "the machine's own network must never be changed"
         self._ports = _numbers(ports)
         self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
         self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
@@ -77,11 +76,12 @@ class Hosts:
         with on(self._hosts[HARNESS]):
             netlink.add_cable(cable, _INTERFACE, host.network)
             netlink.bring_up(cable)
-            netlink.add_address(cable, self._addresses[HARNESS], address, SUBNET.max_prefixlen)
+            netlink.add_address(cable, self._addresses[HARNESS], SUBNET.max_prefixlen)
+            netlink.add_route(cable, address, SUBNET.max_prefixlen)
             port = Port(address, tap(cable))
         with on(host):
             netlink.bring_up(_INTERFACE)
-            netlink.add_address(_INTERFACE, address, address, SUBNET.prefixlen)
+            netlink.add_address(_INTERFACE, address, SUBNET.prefixlen)
             netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
         return port
 
@@ -108,6 +108,8 @@ class Hosts:
 @cache
 def why_no_hosts() -> str | None:
     """Try to make hosts; return why this machine does not allow it, with the remedies."""
+    if sys.platform != "linux":
+        return "hosts need Linux"
 
     async def attempt() -> None:
         Hosts(["n0"], (), random.Random(0)).close()
