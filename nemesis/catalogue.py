@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -9,8 +10,10 @@ from typing import Final
 
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, kind_of
+from hearsay.nemesis.faults.damage import is_damage, needs_files
 from hearsay.nemesis.fitting import misfit
 from hearsay.nemesis.kinds import (
+    DAMAGE,
     FAULT_KINDS,
     SAMPLE_NODES,
     FaultKind,
@@ -41,6 +44,7 @@ class Catalogue:
         means: Returns the name of the means by which a fault is injected.
         unseen: Why a kind of trigger cannot fire in this system, for each that cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
+        tolerates_damage: If false, a kind damages synced data only if it does nothing else.
     """
 
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
@@ -50,6 +54,7 @@ class Catalogue:
     means: Callable[[Fault], str] = lambda _: "the simulator"
     unseen: Mapping[type[Trigger], str] = field(default_factory=lambda: _NOT_SIMULATED)
     log_events: Sequence[str] = ()
+    tolerates_damage: bool = True
 
     def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
         """Return the variants of ``kind`` that the system suffers; there is at least one.
@@ -61,15 +66,32 @@ class Catalogue:
         known = variants_of(kind, nodes, self.kinds)
         possible = [each for each in known if not any(map(self.obstacle, faults_of([each])))]
         if not possible:
-            raise ImpossiblePlan(self.why_not(kind))
+            raise ImpossiblePlan(f"{kind}: {self.why_not(kind, nodes)}")
+        if not self.tolerates_damage:
+            possible = [each for each in possible if not _damages([each])] or possible
         return [
             each for each in possible if all(map(self.is_routine, faults_of([each])))
         ] or possible
 
-    def why_not(self, kind: str) -> str:
-        """Return why the system suffers no variant of ``kind``."""
+    def why_not(self, kind: str, nodes: Sequence[NodeId]) -> str:
+        """Return why the system suffers no variant of ``kind`` in a cluster of ``nodes``."""
         faults = faults_of(variants_of(kind, SAMPLE_NODES, self.kinds))
-        return f"{kind}: {next(filter(None, map(self.obstacle, faults)))}"
+        if all(obstacles := list(map(self.obstacle, faults))):
+            return str(obstacles[0])
+        return f"needs more than {len(nodes)} node{'s' * (len(nodes) > 1)}"
+
+    def left_out(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
+        """Return the kinds that ``--faults all`` leaves out, by the reason for that."""
+        suffered, routine = self.suffered(nodes), self.routine(nodes)
+        found = defaultdict(list)
+        for kind in (kind for kind in self.kinds if kind not in routine):
+            if kind not in suffered:
+                found[self.why_not(kind, nodes)].append(kind)
+            elif kind != DAMAGE:
+                found["only on request"].append(kind)
+            elif not self.tolerates_damage:  # Otherwise its faults are drawn as those of "disk".
+                found["only on request, or with System.tolerates_damage"].append(kind)
+        return dict(found)
 
     def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Variant]]:
         """Return the variants of every kind that is possible in a cluster of ``nodes``."""
@@ -83,8 +105,11 @@ class Catalogue:
 
     def routine(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
         """Return the kinds that ``--faults all`` stands for in a cluster of ``nodes``."""
-        suffered = self.suffered(nodes).items()
-        return tuple(kind for kind, some in suffered if all(map(self.is_routine, faults_of(some))))
+        suffered = self.suffered(nodes)
+        damage = suffered.pop(DAMAGE, ())
+        kinds = [kind for kind in suffered if all(map(self.is_routine, faults_of(suffered[kind])))]
+        is_missing = self.tolerates_damage and not any(_damages(suffered[kind]) for kind in kinds)
+        return (*kinds, DAMAGE) if damage and is_missing else tuple(kinds)
 
     def own(self, name: object) -> Custom | None:
         """Return the system's own fault of this name, with its usual target; else ``None``."""
@@ -122,9 +147,15 @@ class Catalogue:
 
 
 def _why_not_simulated(fault: Fault) -> str | None:
+    if needs_files(fault):
+        return "simulated nodes have no files"
     why = fault.why_unknown(at_calls=False) if isinstance(fault, CrashAt) else None
     return why and f"the simulator {why}"
 
 
+def _damages(variants: Sequence[Variant]) -> bool:
+    return any(map(is_damage, faults_of(variants)))
+
+
 STOCK: Final = Catalogue(obstacle=_why_not_simulated)
-"""All stock faults, which is what the simulator injects."""
+"""The stock faults that the simulator injects."""

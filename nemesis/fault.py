@@ -19,12 +19,18 @@ from hearsay.nemesis.faults.clock import (
     StrobeClock,
 )
 from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.damage import (
+    AnyDamageFault,
+    FlipBit,
+    LoseDisk,
+    RestoreFile,
+    TruncateFile,
+    ZeroBlock,
+)
 from hearsay.nemesis.faults.disk import (
     AnyDiskFault,
     FailSync,
     FillDisk,
-    FlipBit,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,
@@ -88,6 +94,7 @@ __all__ = [
     "RemoveNode",
     "ReplaceNode",
     "ResetConnections",
+    "RestoreFile",
     "Shun",
     "Sieve",
     "SkewClock",
@@ -97,6 +104,8 @@ __all__ = [
     "TearLog",
     "Terminate",
     "TransferLeadership",
+    "TruncateFile",
+    "ZeroBlock",
     "kind_of",
 ]
 
@@ -112,7 +121,14 @@ class HealAll(Struct, frozen=True, tag_field="kind", tag="heal-all"):
 
 
 Fault: TypeAlias = (
-    NetworkFault | ProcessFault | AnyClockFault | AnyDiskFault | MembershipFault | Custom | HealAll
+    NetworkFault
+    | ProcessFault
+    | AnyClockFault
+    | AnyDiskFault
+    | AnyDamageFault
+    | MembershipFault
+    | Custom
+    | HealAll
 )
 
 

@@ -14,6 +14,7 @@ from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
 from hearsay.system_under_test.control import (
     Chained,
+    Corruptible,
     Crashable,
     Customized,
     Evidence,
@@ -87,7 +88,8 @@ async def inject(
     roles = system.nodes_by_role() if isinstance(system, Staffed) else {}
     # Asking for the leader takes time, which a fault at an event does not have.
     leader = await system.leader() if there is None or _needs_leader(fault) else None
-    scene = Scene(system.nodes, leader, rng, await _sources(fault, system), roles, there)
+    damaged = system.damaged_nodes() if isinstance(system, Corruptible) else None
+    scene = Scene(system.nodes, leader, rng, await _sources(fault, system), roles, there, damaged)
     starting = system.starting() if isinstance(system, SlowToStart) else ()
     outage = Outage.of(((other.fault, other.nodes) for other in held), starting)
     links: frozenset[Link] = frozenset()

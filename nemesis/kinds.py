@@ -41,6 +41,7 @@ from hearsay.nemesis.fault import (
     RemoveNode,
     ReplaceNode,
     ResetConnections,
+    RestoreFile,
     Shun,
     Sieve,
     SkewClock,
@@ -50,6 +51,8 @@ from hearsay.nemesis.fault import (
     TearLog,
     Terminate,
     TransferLeadership,
+    TruncateFile,
+    ZeroBlock,
     kind_of,
 )
 from hearsay.nemesis.partition import RING_MIN
@@ -79,6 +82,9 @@ from hearsay.system_under_test.conditions import (
 )
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
+
+DAMAGE: Final = "damage"
+"""The kind that has those faults of "disk" that destroy synced data."""
 
 DRIFT_PPM: Final = 4_000
 """The clock drift to inject, in parts per million; it is within what leases tolerate."""
@@ -167,7 +173,7 @@ def meaning_of(kind: str) -> str:
 def _faults_of_all(nodes: Sequence[NodeId]) -> Iterator[Fault]:
     for kind in KINDS:
         with suppress(ImpossiblePlan):
-            yield from faults_of(variants_of(kind, nodes))
+            yield from () if kind == DAMAGE else faults_of(variants_of(kind, nodes))
 
 
 # --- links -------------------------------------------------------------------------
@@ -325,7 +331,19 @@ _DISK: Final = (
     FlipBit(Follower()),
     FillDisk(All()),
     SlowDisk(AnyNode(), Nanos(2 * SECOND)),
+    ZeroBlock(AnyNode()),
+    TruncateFile(AnyNode()),
+    RestoreFile(AnyNode()),
 )
+
+
+def _damages(nodes: Sequence[NodeId]) -> Sequence[Variant]:
+    noticeable = (FlipBit(Leader()), ZeroBlock(AnyNode()))
+    if len(nodes) == 1:  # Without another copy, nobody can tell that the newest data are missing.
+        return noticeable
+    return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), LoseDisk(AnyNode()))
+
+
 _TEAR: Final = (TearLog(Leader()), TearLog(Follower()), TearLog(All()))
 
 # --- membership --------------------------------------------------------------------
@@ -397,6 +415,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         "processes crash at critical moments, such as between sync and answer", _always(*_CRASH)
     ),
     "disk": FaultKind("disks are damaged, wiped, full, slow, read-only or broken", _always(*_DISK)),
+    DAMAGE: FaultKind("files are corrupted, cut short, set back or lost", _damages),
     "terminate": FaultKind(
         "processes are asked to end (SIGTERM) and restarted later", _on_nodes(Terminate)
     ),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from hearsay.nemesis.errors import NobodyToHit
@@ -55,6 +55,7 @@ class Outage:
            two nodes, one node may be put out of action.
         2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
            leave no majority, the result's ``note`` reports it.
+        3. Whatever the target, damage stays on the same minority throughout a run.
 
         Raises:
             NobodyToHit: None of the targets runs, or no majority would be left.
@@ -65,6 +66,8 @@ class Outage:
         if not runs:
             raise NobodyToHit("no node is running")
         hit = scene.resolve(fault.target, () if asked else runs)
+        if fault.damages and scene.damaged is not None:
+            hit = _same_minority(hit, () if asked else runs, scene.damaged, scene)
         nodes = tuple(node for node in hit.nodes if node in runs)
         left_out = [node for node in hit.nodes if node not in runs]
         note = "; ".join(filter(None, (hit.note, _said(left_out, "already out of action"))))
@@ -106,6 +109,27 @@ class Outage:
     def _may_lose(self, scene: Scene) -> int:
         members = [node for node in scene.nodes if node not in self.removed]
         return max(1, minority_size(len(members)))
+
+
+def _same_minority(
+    hit: Resolved, others: Sequence[NodeId], damaged: Collection[NodeId], scene: Scene
+) -> Resolved:
+    """Return ``hit`` without the nodes that must keep their data, so that a majority does.
+
+    Those of ``others`` that are ``damaged`` already take their places.  In a cluster of one or two
+    nodes, one may be damaged all the same: it must notice that, even if it cannot repair it.
+    """
+    room = max(1, minority_size(len(scene.nodes))) - len(damaged)
+    fresh = [node for node in hit.nodes if node not in damaged]
+    if len(fresh) <= room:
+        return hit
+    instead = [node for node in others if node in damaged and node not in hit.nodes]
+    spared = fresh[room:]
+    chosen = {*hit.nodes, *scene.rng.sample(instead, min(len(spared), len(instead)))} - {*spared}
+    note = f"damage stays on {' and '.join(sorted({*damaged, *chosen}))}"
+    if not chosen:
+        raise NobodyToHit(f"{note}, because a majority of nodes must keep their data")
+    return Resolved(tuple(node for node in scene.nodes if node in chosen), note)
 
 
 def _said(nodes: Sequence[NodeId], what: str) -> str:

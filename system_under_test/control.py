@@ -233,14 +233,11 @@ class Fillable(Protocol):
 
 @runtime_checkable
 class DiskFaulty(Fillable, Protocol):
-    """A system whose nodes' disks can be filled, slowed down, made to fail, or wiped."""
+    """A system whose nodes' disks can be filled, slowed down, or made to fail."""
 
     async def impose_on_disk(self, node: NodeId, condition: DiskCondition) -> None: ...
 
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence: ...
-
-    async def lose_disk(self, node: NodeId) -> Evidence:
-        """Kill the node and delete all its data; the node notices the loss when it restarts."""
 
 
 Tearing: TypeAlias = bool | Literal["prefix", "sectors"]
@@ -278,8 +275,28 @@ class Damageable(Protocol):
         The node notices the damage when it restarts.
         """
 
+    async def lose_disk(self, node: NodeId) -> Evidence:
+        """Kill the node and delete all its data; the node notices the loss when it restarts."""
+
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
-        """Start nodes whose files ``flip_bit`` has corrupted; return how they reacted."""
+        """Start nodes whose data were damaged or deleted; return how they reacted."""
+
+
+Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate-file", "restore-file"]
+
+
+@runtime_checkable
+class Corruptible(Damageable, Protocol):
+    """A system whose nodes keep their data in real files, which can be damaged one by one."""
+
+    async def corrupt(self, node: NodeId, how: Corruption, files: str) -> Evidence:
+        """Kill the node, and damage files that match the glob ``files``; "" is for its data."""
+
+    def damaged_nodes(self) -> Collection[NodeId] | None:
+        """Return the nodes that have ever been damaged, so that damage can stay on a minority.
+
+        Return ``None`` if the system itself knows when it can spare the data of a node.
+        """
 
 
 class Moment(Enum):

@@ -40,6 +40,7 @@ from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
 from hearsay.histories.misfit import Field
 from hearsay.limits import LIMITS, not_a_bug, seeds_of
+from hearsay.nemesis.faults.damage import is_damage
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.resolve import read_options
 from hearsay.runs.toml_file import TomlFile
@@ -232,6 +233,12 @@ def check_task(task: Task) -> None:
     """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
     if task.live:
         options = task.options()
-        prepare(options, plan_faults(options))
+        system, _ = prepare(options, schedule := plan_faults(options))
+        is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
+        if is_drawn and not system.tolerates_damage:
+            raise BadInput(
+                f"--faults: a campaign damages files only if {type(system).__name__} says that it"
+                " survives that; set tolerates_damage = True in its class"
+            )
     else:
         simulator_for(task).check(task)

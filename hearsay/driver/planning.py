@@ -96,6 +96,17 @@ def plan_faults(
     return planned
 
 
+def left_out(options: RunOptions) -> list[str]:
+    """Return lines that say which kinds ``--faults all`` leaves out and why, if it is given."""
+    if ALL not in options.faults:
+        return []
+    return [
+        f"--faults all leaves out {', '.join(unnamed)}: {why}"
+        for why, kinds in load_catalogue(options).left_out(node_names(options)).items()
+        if (unnamed := [kind for kind in kinds if kind not in options.faults])
+    ]
+
+
 def live_options(seed: int, given: GivenOptions) -> RunOptions:
     """Return the options of a live run; those that are not ``given`` have their defaults.
 

@@ -134,6 +134,10 @@ class LiveRun:
         self._interrupts.add(reason)
         self._tell(self._driver.interrupt(reason, self._clock.now()))
 
+    def note(self, text: str) -> None:
+        """Write ``text`` into the journal."""
+        self._tell(self._driver.record_note(text, self._clock.now()))
+
     def log_alarmed(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""
         self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now()))

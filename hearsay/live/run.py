@@ -11,10 +11,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from hearsay.driver.planning import driver_of
+from hearsay.driver.planning import driver_of, left_out
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
+from hearsay.histories.cluster.event import Note
 from hearsay.histories.journal import JournalWriter
+from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.loop_errors import LoopErrors
@@ -98,6 +100,8 @@ async def run_live(
         await _check_supported(schedule, running)
         opening = opening_of(options, schedule)
         with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
+            for line in left_out(options):
+                journal.write(Note(time=Nanos(0), text=line))
             async with AsyncExitStack() as stopping, errors.cancelling():
                 await stopping.enter_async_context(running)
                 await _await_first_settling(options, run, running)
@@ -114,6 +118,7 @@ async def run_live(
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
                 running.guarded.shapes = shapes_of(chosen.answers)
                 running.guarded.on_wrong = live.interrupt
+                running.on_note = live.note
                 running.on_alarm = live.log_alarmed
                 awaited = {type(step.when) for step in schedule.steps if step.when is not None}
                 running.events.begin(awaited, live.notice)

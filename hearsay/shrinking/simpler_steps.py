@@ -15,7 +15,6 @@ from hearsay.nemesis.fault import (
     CrashAt,
     DriftClock,
     Fault,
-    FlipBit,
     Halves,
     Impair,
     Isolate,
@@ -33,6 +32,7 @@ from hearsay.nemesis.fault import (
     TearLog,
     Terminate,
 )
+from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.network import CUT, Partition
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Named, Target
@@ -121,7 +121,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             yield Kill(target)
             yield LoseDisk(target)
             yield RemoveNode(target)
-        case FlipBit(target=target) | LoseDisk(target=target):
+        case DamageFault(target=target):
             yield Kill(target)
             yield LosePower(target)
         case CrashAt(target=target, moment=moment, count=count, files=files):

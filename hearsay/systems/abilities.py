@@ -16,10 +16,9 @@ from hearsay.nemesis.fault import (
     Fault,
     FlappingPrimary,
     HealAll,
-    LoseDisk,
-    ReplaceNode,
 )
 from hearsay.nemesis.faults.base import LinkFault
+from hearsay.nemesis.faults.damage import is_damage, needs_files
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition
 from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
 from hearsay.nemesis.target import parse_target
@@ -27,6 +26,7 @@ from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trig
 from hearsay.runs.options import ALL
 from hearsay.system_under_test.conditions import Cut, Lossy, RpcFault
 from hearsay.system_under_test.control import (
+    Corruptible,
     Crashable,
     Damageable,
     DiskFaulty,
@@ -95,7 +95,8 @@ def catalogue_of(system: System) -> Catalogue:
         if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
             # Nodes that run elsewhere seldom talk to each other through the proxies.
             return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
-        return on_request.isdisjoint(_needs(fault))
+        is_tolerated = system.tolerates_damage or not is_damage(fault)
+        return is_tolerated and on_request.isdisjoint(_needs(fault))
 
     methods = fault_methods(system)
     own = {name: _kind(name, each) for name, each in methods.items()}
@@ -109,6 +110,7 @@ def catalogue_of(system: System) -> Catalogue:
         unseen=_unseen(system),
         log_events=tuple(system.log_events),
         means=lambda fault: means(fault).name,
+        tolerates_damage=system.tolerates_damage,
     )
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"
@@ -146,12 +148,12 @@ def _lacking(system: System) -> Mapping[type, str]:
     methods: dict[type, tuple[str, ...]] = {
         Reconfigurable: ("add_node", "remove_node"),
         Transferable: ("transfer_leadership",),
-        LoseDisk: ("damage",),
-        ReplaceNode: ("damage",),
     }
     if not overrides(system, "command"):
         lacking |= dict.fromkeys((Terminable, *_ON_REQUEST), "runs outside Hearsay")
         methods |= {Killable: ("kill", "start"), Pausable: ("pause", "resume")}
+    if overrides(system, "damage"):
+        lacking[Corruptible] = "has its own damage(), which only tears, flips a bit or wipes"
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
@@ -190,7 +192,8 @@ def _needs(fault: Fault) -> tuple[type, ...]:
     if isinstance(fault, HealAll):
         return ()
     condition = [type(fault.condition)] if isinstance(fault, Imposed) else []
-    return (*fault.needs, *type(fault).__mro__, *condition)
+    files = [Corruptible] if needs_files(fault) else []
+    return (*files, *fault.needs, *type(fault).__mro__, *condition)
 
 
 def _kind(name: str, method: FaultMethod) -> FaultKind:

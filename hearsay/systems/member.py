@@ -63,7 +63,7 @@ class Member:
         else:
             await self._rest()
             async with self.failpoints.starting:
-                if node.starts:
+                if node.starts or node.wipes:
                     now = replace(node, conditions=self.failpoints.conditions)
                     self._command = await self._guarded.command(now)
                 if self._supply is not None:
@@ -71,6 +71,10 @@ class Member:
                 with on(self._host):
                     await self.process.start("--command", json.dumps(self._command))
         self._is_down = False
+
+    def begin_anew(self) -> None:
+        """Let the next start be a first one, because the node's directory has been emptied."""
+        self.node = replace(self.node, starts=0, wipes=self.node.wipes + 1)
 
     async def kill(self) -> None:
         """Kill the node; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""

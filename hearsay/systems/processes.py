@@ -220,9 +220,16 @@ class SystemRunner(Linked, Machines, Operator):
         """
         nodes: dict[str, Node] = {node: self._seen(node, process) for node in self.nodes}
         serving = nodes if self.guarded.system.smart_clients else self._serving
+        choose = self._choice(contact)
         return RoutedClient(
-            self.guarded, nodes, serving, self._choice(contact), self._unfinished[contact]
+            self.guarded, nodes, serving, lambda: self._instead(choose()), self._unfinished[contact]
         )
+
+    def _instead(self, node: str) -> str:
+        """Return ``node``, or another if it stays down because its files are damaged."""
+        if node not in self._absent:
+            return node
+        return next((other for other in self._contacts if other not in self._absent), node)
 
     def _choice(self, contact: int) -> Callable[[], str]:
         """Return a function that names the node for the next call of a client."""
@@ -368,7 +375,15 @@ class SystemRunner(Linked, Machines, Operator):
     async def _start(self, node: NodeId) -> None:
         member = self._members[node]
         at = member.node
-        if self._files[node].damaged and not member.running:
+        if self._is_damaged(node) and not member.running:
+            if node in self._removed:  # It cannot become ready before it is a member again.
+                self._files[node].originals.accept()
+                self._absent.discard(node)
+                try:
+                    await self._launch(node)
+                except ProcessFailed:
+                    self._departed.add(node)
+                return
             if await self._start_or_mend(node):
                 return
             self._logs.skip(node)  # The node may log why it refused to start; raise no alarm.
@@ -440,10 +455,12 @@ class SystemRunner(Linked, Machines, Operator):
         Raises:
             UserCodeFailed: The method timed out or has a bug.
         """
-        for node in self.nodes:
-            if (problem := await self._unready(node)) is not None:
-                return f"{node}: {problem}"
-        return await self.guarded.reason(question, self._direct)
+        for node in self._present:
+            if (problem := await self._unready(NodeId(node.name))) is not None:
+                return f"{node.name}: {problem}"
+            if self._is_damaged(node.name) and node.name not in self._serving:
+                return f"{node.name}: it is starting with damaged files"
+        return await self.guarded.reason(question, self._present) if self._present else None
 
     async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         over = deadline_after(seconds)
@@ -456,6 +473,8 @@ class SystemRunner(Linked, Machines, Operator):
             self._require_no_early_death()
             self._report_alarms()
             if problem is None:
+                if down := ", ".join(sorted(self._absent)):
+                    return True, f"left down with damaged files: {down}", ()
                 return True, await self.guarded.summary(self._direct), ()
             if over() or self.guarded.wrong is not None:
                 if untold is not None:  # The user's code failed, so the system is not to blame.
@@ -528,6 +547,8 @@ class SystemRunner(Linked, Machines, Operator):
         for node in filter(self._had_disk_error, self.nodes):
             self._logs.skip(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
+            for node in filter(self._is_damaged, self.nodes):
+                self._logs.skip(node)  # It is right to complain about its files.
             for alarm in self._logs.look(later=self._refusals):
                 self.on_alarm(alarm.node, alarm.line, alarm.pattern)
 
@@ -537,6 +558,11 @@ class SystemRunner(Linked, Machines, Operator):
     def _direct(self) -> tuple[Node, ...]:
         """Return all nodes with the ports on which they listen, bypassing the proxies."""
         return tuple(self._members[node].node for node in self.nodes)
+
+    @property
+    def _present(self) -> tuple[Node, ...]:
+        """Return ``_direct`` without the nodes that stay down because their files are damaged."""
+        return tuple(node for node in self._direct if node.name not in self._absent)
 
     def _seen(self, node: NodeId, process: ProcessId) -> Node:
         """Return ``node`` as clients see it, which may be with the host and ports of proxies."""
@@ -616,6 +642,7 @@ class SystemRunner(Linked, Machines, Operator):
             return
         if self.on_death is None:
             self._early_death = self._early_death or death
-        else:
-            damaged = " (its files are damaged)" * self._files[NodeId(death.name)].damaged
-            self.on_death(death.name, describe(death.status) + damaged, death.last_log_lines)
+        elif not self._is_damaged(node := NodeId(death.name)):
+            self.on_death(node, describe(death.status), death.last_log_lines)
+        elif self._recovers_from(death):
+            self._starting[node] = asyncio.create_task(self._start(node))

@@ -45,7 +45,8 @@ _EFFECTS: Final = {
     " drop-reply duplicate delay reorder fail slow-close",
     Effect.ENDS_PROCESS: "kill lose-power tear-log",
     Effect.ENDS_PROCESS | Effect.HANDS_OVER: "terminate",
-    Effect.ENDS_PROCESS | Effect.FORGETS: "flip-bit lose-disk",
+    Effect.ENDS_PROCESS | Effect.FORGETS: "flip-bit zero-block truncate-file restore-file"
+    " lose-disk",
     Effect.ENDS_PROCESS | Effect.FORGETS | Effect.CHANGES_MEMBERS: "replace-node",
     Effect.MAY_END_PROCESS: "crash-at",
     Effect.PAUSES_PROCESS: "pause",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
@@ -21,7 +21,8 @@ class Scene:
 
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
     nodes. ``rng`` is the random generator for the fault's choices. ``there`` is the node whose
-    event has fired the fault, if it had a trigger.
+    event has fired the fault, if it had a trigger. ``damaged`` is the answer of
+    ``Corruptible.damaged_nodes``.
     """
 
     nodes: tuple[NodeId, ...]
@@ -30,6 +31,7 @@ class Scene:
     sources: Mapping[NodeId, NodeId] = field(default_factory=dict)
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
     there: NodeId | None = None
+    damaged: Collection[NodeId] | None = None
 
     def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
         """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
@@ -50,6 +52,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         silences: True if the fault keeps the node from serving requests, or may do so at any
             moment.
         removes: True if the node does not belong to the cluster while the fault is active.
+        damages: True if it destroys data that the node had synced.
         hits_stopped: True if the fault may also hit a node that is not running.
     """
 
@@ -57,6 +60,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     nodes_min: ClassVar[int] = 1
     silences: ClassVar[bool] = False
     removes: ClassVar[bool] = False
+    damages: ClassVar[bool] = False
     hits_stopped: ClassVar[bool] = False
 
     target: Target

@@ -42,41 +42,6 @@ class LosePower(EndingFault, frozen=True, tag="lose-power"):
         return await system.lose_power(*nodes, torn=self.torn)
 
 
-class FlipBit(NodeFault, frozen=True, tag="flip-bit"):
-    """A fault that kills the target and damages something that was durable on its disk.
-
-    When the target is started again, it must detect the damage. It may then refuse to start, or
-    recover its data from the other nodes.
-    """
-
-    needs = (Damageable, Killable)
-    silences = True
-
-    def describe(self) -> str:
-        return f"flip a bit on the disk of {describe_target(self.target)}"
-
-    async def do(self, node: NodeId, system: Damageable) -> Evidence:
-        return await system.flip_bit(node)
-
-    async def undo(self, nodes: Sequence[NodeId], system: Damageable) -> Evidence:
-        return await system.start_damaged(*nodes)
-
-
-class LoseDisk(EndingFault, frozen=True, tag="lose-disk"):
-    """A fault that kills the target and deletes all its data.
-
-    When the node is started again, it is rebuilt from the others.
-    """
-
-    needs = (DiskFaulty, Killable)
-
-    def describe(self) -> str:
-        return f"delete all data of {describe_target(self.target)}"
-
-    async def do(self, node: NodeId, system: DiskFaulty) -> Evidence:
-        return await system.lose_disk(node)
-
-
 class TearLog(EndingFault, frozen=True, tag="tear-log"):
     """A fault that kills the target during a write, so that its log ends in a part of a record.
 
@@ -178,6 +143,4 @@ class FailSync(DiskConditionFault, frozen=True, tag="fail-sync"):
         return machine.FailingSync()
 
 
-AnyDiskFault: TypeAlias = (
-    LosePower | FlipBit | LoseDisk | TearLog | FillDisk | SlowDisk | ReadOnlyDisk | FailSync
-)
+AnyDiskFault: TypeAlias = LosePower | TearLog | FillDisk | SlowDisk | ReadOnlyDisk | FailSync

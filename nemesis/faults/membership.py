@@ -8,7 +8,7 @@ from typing import Protocol, TypeAlias
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
-    DiskFaulty,
+    Damageable,
     Evidence,
     Killable,
     Reconfigurable,
@@ -39,7 +39,7 @@ class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
         return Evidence(await system.readmit(nodes) or "all nodes are members again")
 
 
-class _Replaceable(Reconfigurable, DiskFaulty, Killable, Protocol): ...
+class _Replaceable(Reconfigurable, Damageable, Killable, Protocol): ...
 
 
 class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
@@ -49,10 +49,11 @@ class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
     the fault starts the node with an empty disk and adds it to the cluster again.
     """
 
-    needs = (Reconfigurable, DiskFaulty, Killable)
+    needs = (Reconfigurable, Damageable, Killable)
     nodes_min = 2
     silences = True
     removes = True
+    damages = True
 
     def describe(self) -> str:
         return f"replace {describe_target(self.target)}"

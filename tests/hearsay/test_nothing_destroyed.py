@@ -125,6 +125,9 @@ def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path)
     assert (files.flip_bit(rng).effect, files.tear(rng).effect) == (False, False)
     (node / "own").write_text("data " * 100)
     assert files.flip_bit(rng).effect
+    assert files.truncate(rng, "wal/*").effect is False
+    assert files.wipe().effect
+    assert files.originals.mend()
 
 
 def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:

@@ -1,52 +1,147 @@
-"""``hearsay faults``: list all kinds of faults."""
+"""``hearsay faults``: list the kinds of faults, and say which of them work on a system here."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+import textwrap
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any, Final
 
+from hearsay.driver.planning import node_names
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of, variants_of
 from hearsay.runs.options import RunOptions
-from hearsay.systems.file import load_catalogue
+from hearsay.runs.resolve import check_options, read_options
+from hearsay.system_under_test.names import NodeId
+from hearsay.systems.file import load_catalogue, with_defaults
+
+WIDTH: Final = 80
 
 
-def show_faults(name: str | None, system: str, *, as_json: bool) -> ExitCode:
-    """Print a line for each kind of fault that ``system`` suffers, or all about the kind ``name``.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Kind:
+    """What a kind of fault does to one system on this machine; ``--json`` prints these fields.
+
+    Attributes:
+        faults: The variants from which a run picks.
+        why_not: Why it does not work, or which of its faults are missing and why; else "".
+    """
+
+    kind: str
+    summary: str
+    works: bool
+    in_all: bool = False
+    means: tuple[str, ...] = ()
+    faults: tuple[str, ...] = ()
+    why_not: str = ""
+
+
+def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) -> ExitCode:
+    """Print all kinds of faults, or all about the kind ``name``, for a run with options ``typed``.
 
     Raises:
-        BadInput: The system cannot be loaded, or suffers no kind of that name.
+        BadInput: An option is wrong, or the system suffers no kind of that name.
     """
-    catalogue = load_catalogue(RunOptions(seed=0, system=system))
-    suffered, routine = catalogue.suffered(), catalogue.routine()
-    if name is not None and name not in suffered:
-        if name not in catalogue.kinds:
-            raise BadInput(not_one_of(name, suffered))
-        raise BadInput(catalogue.why_not(name))
-    kinds = [
-        {
-            "kind": kind,
-            "summary": catalogue.kinds[kind].summary,
-            "in_all": kind in routine,
-            "faults": [variant.describe() for variant in variants],
-        }
-        for kind, variants in suffered.items()
-        if name in {None, kind}
-    ]
+    options = RunOptions(seed=0, **read_options(with_defaults(typed)))
+    check_options(options)
+    is_for_a_run = any(value is not None for value in typed.values())
+    catalogue = load_catalogue(options)
+    nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
+    kinds = _kinds(catalogue, nodes)
+    if name is not None:
+        if name not in kinds:
+            raise BadInput(not_one_of(name, catalogue.suffered(nodes)))
+        if not kinds[name].works:
+            raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
-        print(json.dumps(kinds if name is None else kinds[0], indent=2))
-    elif name is None:
-        unasked = {True: "", False: " (not in --faults all)"}
-        print_columns(
-            [(kind, catalogue.kinds[kind].summary + unasked[kind in routine]) for kind in suffered]
-        )
+        found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
+        print(json.dumps(found, indent=2))
+    elif name is not None:
+        _describe(kinds[name])
+    elif is_for_a_run:
+        _list(tuple(kinds.values()))
     else:
-        print(f"{name}: {catalogue.kinds[name].summary}.")
-        print(f"\nA run with --faults {name} picks from these variants:\n")
-        for variant in suffered[name]:
-            print(f"  {variant.describe()}")
+        print_columns([(each.kind, each.summary) for each in kinds.values()])
     return ExitCode.VALID
+
+
+def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
+    suffered, routine = catalogue.suffered(nodes), catalogue.routine(nodes)
+    kinds = {}
+    for kind, known in catalogue.kinds.items():
+        if kind not in suffered:
+            why = catalogue.why_not(kind, nodes)
+            kinds[kind] = _Kind(kind=kind, summary=known.summary, works=False, why_not=why)
+            continue
+        missing: dict[str, dict[str, None]] = defaultdict(dict)
+        drawn = faults_of(suffered[kind])
+        for fault in faults_of(variants_of(kind, nodes, catalogue.kinds)):
+            if fault not in drawn:
+                missing[catalogue.obstacle(fault) or "only on request"][kind_of(fault)] = None
+        kinds[kind] = _Kind(
+            kind=kind,
+            summary=known.summary,
+            works=True,
+            in_all=kind in routine,
+            means=tuple(dict.fromkeys(map(catalogue.means, drawn))),
+            faults=tuple(variant.describe() for variant in suffered[kind]),
+            why_not="; ".join(f"without {', '.join(some)}: {why}" for why, some in missing.items()),
+        )
+    return kinds
+
+
+def _list(kinds: Sequence[_Kind]) -> None:
+    """Print the kinds that work, under their means; then the others, by the reason."""
+    working, refused = defaultdict(list), defaultdict(list)
+    for each in kinds:
+        if each.works:
+            working[_how(each)].append(each)
+        else:
+            refused[each.why_not].append(each.kind)
+    width = max(len(each.kind) for each in kinds) + 4
+    parts = []
+    for how, group in working.items():
+        rows = (
+            _wrap(each.summary + f" ({each.why_not})" * bool(each.why_not), each.kind, width)
+            for each in group
+        )
+        parts.append("\n".join((textwrap.fill(f"{how}:", WIDTH), *rows)))
+    if refused:
+        rows = (
+            f"{_wrap(', '.join(names), '', 2)}:\n{_wrap(why, '', 6)}"
+            for why, names in refused.items()
+        )
+        parts.append("\n".join(("Not here:", *rows)))
+    print("\n\n".join(parts))
+
+
+def _describe(kind: _Kind) -> None:
+    print(f"{kind.kind}: {kind.summary}.")
+    print(textwrap.fill("; ".join(filter(None, (_how(kind), kind.why_not))) + ".", WIDTH))
+    print(f"\nA run with --faults {kind.kind} picks from these variants:\n")
+    for variant in kind.faults:
+        print(f"  {variant}")
+
+
+def _how(kind: _Kind) -> str:
+    return f"By {' and '.join(kind.means)}{'' if kind.in_all else ' (not in --faults all)'}"
+
+
+def _wrap(text: str, label: str, indent: int) -> str:
+    return textwrap.fill(
+        text,
+        WIDTH - 1,
+        initial_indent=f"  {label}".ljust(indent),
+        subsequent_indent=" " * indent,
+        break_on_hyphens=False,
+        break_long_words=False,
+    )
 
 
 def print_columns(rows: Sequence[tuple[str, ...]]) -> None:

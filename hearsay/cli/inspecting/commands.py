@@ -47,7 +47,6 @@ from hearsay.cli.options import (
     WithinOption,
     WorkloadOption,
 )
-from hearsay.system_table import BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -278,17 +277,26 @@ def faults(
         str | None, typer.Argument(help="Kind to describe.", autocompletion=complete_faults)
     ] = None,
     system: Annotated[
-        str,
+        str | None,
         typer.Option(
-            help="System whose faults to list, as for run.", autocompletion=complete_system
+            help="Say which faults work on this system here, how, and why others do not.",
+            autocompletion=complete_system,
         ),
-    ] = BUILT_IN,
+    ] = None,
+    settings: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set", help="Set an option of the system, as for run.", metavar="NAME=VALUE"
+        ),
+    ] = None,
+    nodes: Annotated[int | None, typer.Option(help="Number of nodes, as for run.")] = None,
     json: JsonOption = False,
 ) -> None:
     """List the faults that a system suffers, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
-    raise typer.Exit(show_faults(name, system, as_json=json))
+    typed = {"system": system, "set": settings, "nodes": nodes}
+    raise typer.Exit(show_faults(name, typed, as_json=json))
 
 
 @app.command()

@@ -20,6 +20,7 @@ from hearsay.cli.planted_bug import list_bugs
 from hearsay.cli.running.progress import StatusLine
 from hearsay.cli.terminal import Terminal
 from hearsay.cli.waiting import waiting
+from hearsay.driver.planning import left_out
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.op import Nanos
 from hearsay.library.judged_run import JudgedRun
@@ -106,6 +107,8 @@ class TerminalWatcher(RunWatcher):
     ) -> StatusLine:
         meanwhile = Terminal(quiet=True) if self.quiet else self.console
         meanwhile.print(f"seed {options.seed}, run {run.path}")
+        for line in left_out(options):
+            meanwhile.print(line, style="dim")
         return StatusLine(meanwhile, options, now)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:

@@ -61,6 +61,7 @@ class GossipRaft(System):
     messages: ExchangeCalls | None = ExchangeCalls()
     smart_clients = True
     never_blocks = True
+    tolerates_damage = True
     failpoints = ("clock", "disk", "power", "crash")
     outlives_removal = True
     inspector = SYSTEMS[BUILT_IN].inspector

@@ -29,7 +29,7 @@ from hearsay.lab.exploration.guided_swarm import (
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.faults.membership import MembershipFault
-from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
@@ -57,6 +57,7 @@ BRISK_BELOW_MS: Final = 300
 
 Such runs pack more elections into each virtual second, so each second costs more to simulate.
 """
+_KINDS: Final = STOCK.routine()
 _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
 )
@@ -189,8 +190,8 @@ def _options(rng: random.Random, workload: Workload) -> dict[str, Setting]:
 
 def _faults(rng: random.Random) -> tuple[str, ...]:
     """Draw the kinds of faults: sometimes none, mostly a few, sometimes all."""
-    chosen = rng.sample(KINDS, rng.choice((0, 1, 2, 3, 4, 6, len(KINDS))))
-    return tuple(sorted(chosen, key=KINDS.index))
+    chosen = rng.sample(_KINDS, rng.choice((0, 1, 2, 3, 4, 6, len(_KINDS))))
+    return tuple(sorted(chosen, key=_KINDS.index))
 
 
 def _pace(rng: random.Random, node: Settings) -> Pace:

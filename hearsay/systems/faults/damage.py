@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import random
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final
+from tempfile import TemporaryDirectory
+from typing import Final, assert_never
 
-from hearsay.nemesis.target import minority_size
-from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.control import Corruption, Evidence
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
@@ -24,6 +24,8 @@ STEADY_S: Final = 1.0
 
 It may open its port first, and notice the damage and exit only afterwards.
 """
+OLDER_S: Final = 1.0
+"""The age, in seconds, of the copies that ``restore-file`` puts back."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -33,6 +35,8 @@ class Damaged:
 
     It damages the files that the user lists in ``System.files``.
     """
+
+    _serving: set[str]
 
     def __init__(
         self,
@@ -57,7 +61,11 @@ class Damaged:
         Their exit is not reported as a crash. Each value is "" at first, then describes the exit.
         """
         self._took: dict[NodeId, str] = {}
-        """Maps a node to a text that says how its restart with damaged files went."""
+        """Says for each node that ``start_damaged`` is starting how that went."""
+        self._absent: set[str] = set()
+        """The nodes that are down because of their damaged files; the run goes on without them."""
+        self._nodes_directory: Final = directory
+        self.on_note: Callable[[str], None] | None = None
 
     @abstractmethod
     async def kill(self, node: NodeId) -> None: ...
@@ -80,50 +88,89 @@ class Damaged:
         await self.kill(node)
         return await asyncio.to_thread(self._files[node].tear, self._damage_rng)
 
-    async def flip_bit(self, node: NodeId) -> Evidence:
-        """Damage a file of ``node``, unless that would leave no majority with undamaged files.
-
-        In a cluster of one or two nodes, one node may be damaged all the same: it must notice the
-        damage, even if it cannot repair it.
-        """
-        others = [one for one, files in self._files.items() if files.damaged and one != node]
-        if len(others) >= max(1, minority_size(len(self._files))):
-            why = (
-                f"files of {', '.join(others)} are already damaged, and a majority of nodes must"
-                " keep undamaged files"
-            )
-            return Evidence(f"skipped, because {why}", effect=False)
+    async def _corrupt(self, node: NodeId, how: Corruption, glob: str) -> Evidence:
+        """Kill ``node``, and damage its files."""
+        files = self._files[node]
+        match how:
+            case "flip-bit":
+                damage = files.flip_bit
+            case "zero-block":
+                damage = files.zero_block
+            case "truncate-file":
+                damage = files.truncate
+            case "restore-file":
+                with TemporaryDirectory(prefix=f"{node}.", dir=self._nodes_directory) as folder:
+                    copies = await asyncio.to_thread(files.copy, Path(folder), glob)
+                    await pause(OLDER_S)
+                    await self.kill(node)
+                    return await asyncio.to_thread(files.restore, copies, glob)
+            case _:
+                assert_never(how)
         await self.kill(node)
-        return await asyncio.to_thread(self._files[node].flip_bit, self._damage_rng)
+        return await asyncio.to_thread(damage, self._damage_rng, glob)
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
         down = [node for node in nodes if not self._runs(node)]
-        await self.start(*down)
-        return Evidence("; ".join(self._took.pop(node, f"restarted {node}") for node in down))
+        self._took.update({node: f"restarted {node}" for node in down})
+        try:
+            await self.start(*down)
+        finally:
+            said = [self._took.pop(node) for node in down]
+        return Evidence("; ".join(said))
+
+    def _is_damaged(self, node: str) -> bool:
+        return self._files[NodeId(node)].originals.is_damaged
 
     async def _start_or_mend(self, node: NodeId) -> bool:
-        """Start a node whose files are damaged, and return whether it becomes ready.
+        """Start a node whose files are damaged; return false if it is whole, and yet to be started.
 
         A node may rightly refuse to start, so that is not reported as a crash. The damage is then
-        undone, so that the node can take part in the rest of the run with all its data.
+        undone, so that the node can take part in the rest of the run with all its data. If that
+        does not help, the node stays down.
         """
-        if (refusal := await self._refusal(node)) is None:
-            self._took[node] = f"{node} started despite its damaged files"
-            return True
-        if self._files[node].mend():
-            self._took[node] = f"{node} refused to start, so the damage was undone: {refusal}"
+        originals = self._files[node].originals
+        story = f"{node} started despite its damaged files"
+        refusal = await self._refusal(node)
+        if refusal is not None and await asyncio.to_thread(originals.mend):
+            story = f"{node} refused to start, so the damage was undone: {refusal}"
+            if not originals.is_damaged:
+                self._absent.discard(node)
+                self._tell(node, story)
+                return False
+            refusal = await self._refusal(node)
+        if refusal is None:
+            originals.accept()
+            self._absent.discard(node)
         else:
-            self._took[node] = (
-                f"{node} failed to start, and the damage could not be undone because the node had"
-                f" changed those files: {refusal}"
-            )
-        return False
+            story = f"{node} does not start since its files were damaged, and stays down: {refusal}"
+            self._absent.add(node)
+        self._tell(node, story)
+        return True
+
+    def _recovers_from(self, death: Death) -> bool:
+        """Note that a node has exited that ran with damaged files; return whether it was mended."""
+        node = NodeId(death.name)
+        is_mended = self._files[node].originals.mend()
+        if not is_mended:
+            self._absent.add(node)
+        outcome = "the damage was undone" if is_mended else "it stays down"
+        why = _short(describe(death.status), *death.last_log_lines)
+        self._tell(node, f"{node} exited with damaged files, so {outcome}: {why}")
+        return is_mended
+
+    def _tell(self, node: NodeId, story: str) -> None:
+        """Put ``story`` into the journal: at the end of the fault if that waits, or as a note."""
+        if node in self._took:
+            self._took[node] = story
+        elif self.on_note is not None:
+            self.on_note(story)
 
     async def _refusal(self, node: NodeId) -> str | None:
         """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why."""
         self._refusals[node] = ""
         try:
             await self._launch(node)
+            self._serving.discard(node)  # Mending must not take back what a client was told.
             over = deadline_after(REFUSAL_MAX_S)
             while (problem := await self._unready(node)) is not None:
                 if over() or not self._runs(node):
@@ -137,6 +184,8 @@ class Damaged:
             ended = self._refusals.pop(node)
         if problem is not None or ended:
             await self.kill(node)
+        else:
+            self._serving.add(node)
         return ended or problem
 
     def _has_refused(self, death: Death) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
@@ -11,6 +11,7 @@ from hearsay.nemesis.fault import CrashAt, Fault, LosePower
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.system_under_test.control import (
+    Corruption,
     Evidence,
     Moment,
     Tearing,
@@ -58,8 +59,8 @@ class Machines(Damaged):
     _supplies: dict[NodeId, PowerSupply]
     _crashes: dict[NodeId, CrashPoints]
     _disks: dict[NodeId, FaultyDisk]
-    _serving: set[str]
     _logs: LogWatch
+    _ever_damaged: frozenset[NodeId] = frozenset()
 
     def _injects(self, group: str) -> bool:
         return group in self.guarded.system.failpoints
@@ -212,21 +213,39 @@ class Machines(Damaged):
 
     async def flip_bit(self, node: NodeId) -> Evidence:
         if overrides(self.guarded.system, "damage"):
-            return await self._damage(node, "flip-bit")
-        return await super().flip_bit(node)
+            return await self._destroy(node, partial(self._damage, node, "flip-bit"))
+        return await self.corrupt(node, "flip-bit", "")
+
+    async def corrupt(self, node: NodeId, how: Corruption, files: str) -> Evidence:
+        return await self._destroy(node, partial(self._corrupt, node, how, files))
 
     async def lose_disk(self, node: NodeId) -> Evidence:
-        return await self._damage(node, "wipe")
+        return await self._destroy(node, partial(self._wipe, node))
+
+    def damaged_nodes(self) -> Collection[NodeId] | None:
+        return None if overrides(self.guarded.system, "indispensable") else self._ever_damaged
+
+    async def _destroy(self, node: NodeId, damage: Callable[[], Awaitable[Evidence]]) -> Evidence:
+        """Do ``damage``, which destroys synced data, unless the system cannot spare them now."""
+        at, nodes = self._members[node].node, [member.node for member in self._members.values()]
+        why = await self.guarded.reason(self.guarded.system.indispensable, at, nodes)
+        if why is not None:
+            return Evidence(why, effect=False)
+        did = await damage()
+        if did.effect is not False:
+            self._ever_damaged |= {node}
+        return did
+
+    async def _wipe(self, node: NodeId) -> Evidence:
+        if overrides(self.guarded.system, "damage"):
+            return await self._damage(node, "wipe")
+        await self.kill(node)
+        self._members[node].begin_anew()
+        return await asyncio.to_thread(self._files[node].wipe)
 
     async def _damage(self, node: NodeId, how: Damage) -> Evidence:
-        at = self._members[node].node
-        if how != "tear":  # An unfinished write destroys nothing that was promised.
-            nodes = [member.node for member in self._members.values()]
-            why = await self.guarded.reason(self.guarded.system.indispensable, at, nodes)
-            if why is not None:
-                return Evidence(why, effect=False)
         await self.kill(node)
-        return await self.guarded.damage(at, how)
+        return await self.guarded.damage(self._members[node].node, how)
 
 
 def _raise(error: Exception) -> None:

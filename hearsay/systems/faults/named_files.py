@@ -8,21 +8,25 @@ from __future__ import annotations
 
 import os
 import random
+import shutil
 import stat
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.processes.bits import flip
+from hearsay.systems.faults.originals import Originals, Patch, is_linked
 
 OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
-BLOCK: Final = 1 << 16
+BLOCK: Final = 1 << 12
+"""The bytes in a block of a disk."""
+CHUNK: Final = 1 << 16
+"""The bytes that are read at a time."""
 SPARED: Final = 1 << 14
-"""No bit is flipped in this many bytes at the end of a file: it could pass for a torn write.
+"""Nothing is overwritten in this many bytes at the end of a file: it could pass for a torn write.
 
 A file that has grown little is spared less: if the run added 1,000 bytes, about the last 500.
 """
@@ -30,16 +34,9 @@ TORN_MAX: Final = 4
 """The most bytes that a simulated torn write appends: too few to be a whole record."""
 AHEAD_MIN: Final = 4096
 """This many zeros at the end of a file mean that its space was preallocated."""
-
-
-@dataclass(frozen=True, slots=True)
-class Flipped:
-    """A bit that was flipped; ``damaged`` is the new value of the byte at ``offset``."""
-
-    path: Path
-    offset: int
-    bit: int
-    damaged: int
+CONTEXT: Final = 16
+"""A flipped bit is known again by this many bytes around it."""
+NAMED_MAX: Final = 3
 
 
 class NamedFiles:
@@ -49,33 +46,78 @@ class NamedFiles:
         """Select the node's data files by the globs ``patterns``, relative to ``directory``."""
         self._directory = directory.resolve()
         self._patterns = tuple(patterns)
-        self._flipped: list[Flipped] = []
         self._before: dict[Path, int] = {}
+        self._modified: dict[Path, int] = {}
+        self.originals: Final = Originals(self._directory, (OUTPUT,))
 
     def begin(self) -> None:
         """Record each file's data size, to recognize new data later; call before clients start."""
-        self._before = {path: content_size(path) for path in self.find()}
+        for path in self.find():
+            with suppress(FileNotFoundError):
+                self._modified[path] = path.stat().st_mtime_ns
+                self._before[path] = content_size(path)
 
-    @property
-    def damaged(self) -> bool:
-        """Return whether a bit was flipped that has not been flipped back."""
-        return bool(self._flipped)
+    def flip_bit(self, rng: random.Random, glob: str = "") -> Evidence:
+        """Flip one bit of a byte that holds data."""
+        if (aim := self._aim(rng, glob)) is None:
+            return self._nothing(glob)
+        (path, offset, _), bit = aim, rng.randrange(8)
+        start = max(0, offset - CONTEXT)
+        damaged = bytearray(original := _read(path, start, offset + 1))
+        damaged[-1] ^= 1 << bit
+        self.originals.patch(Patch(path, start, original, bytes(damaged)))
+        return Evidence(f"flipped bit {bit} of byte {offset:,} of {self._describe(path)}", True)
 
-    def flip_bit(self, rng: random.Random) -> Evidence:
-        """Flip one random bit in the data that the node has written since the run began.
+    def zero_block(self, rng: random.Random, glob: str = "") -> Evidence:
+        """Overwrite a block that holds data with zeros."""
+        if (aim := self._aim(rng, glob)) is None:
+            return self._nothing(glob)
+        path, offset, stop = aim
+        start = offset - offset % BLOCK
+        original = _read(path, start, min(start + BLOCK, stop))
+        self.originals.patch(Patch(path, start, original, bytes(len(original))))
+        where = f"from byte {start:,} of {self._describe(path)}"
+        return Evidence(f"zeroed {len(original):,} bytes {where}", True)
 
-        Two places are avoided. Near the end of the data, damage would look like an unfinished
-        write, which a node may rightly cut off. In unused preallocated space, nobody would read it.
-        """
-        places = [place for path in self.find() if (place := self._written(path))[1]]
-        if not places:
-            return self._nothing()
-        path, span = rng.choice(places)
-        offset, bit = rng.choice(span), rng.randrange(8)
-        flip(path, offset, bit)
-        self._flipped.append(Flipped(path, offset, bit, _byte(path, offset)))
-        where = f"byte {offset:,} of {path.relative_to(self._directory)}"
-        return Evidence(f"flipped bit {bit} of {where} ({path.stat().st_size:,} bytes)", True)
+    def truncate(self, rng: random.Random, glob: str = "") -> Evidence:
+        """Cut a file off within the data that the node has written last."""
+        if not (written := self._written(glob)):
+            return self._nothing(glob)
+        path = rng.choice(list(written))
+        span, file = written[path], self._describe(path)
+        offset = rng.choice(span[-SPARED:])
+        self.originals.expect_loss()
+        os.truncate(path, offset)
+        lost = f"{span.stop - offset:,} bytes of data"
+        return Evidence(f"cut off {lost} from byte {offset:,} of {file}", True)
+
+    def copy(self, folder: Path, glob: str = "") -> dict[Path, Path]:
+        """Copy the files into ``folder``, while the node may run; return the copy of each."""
+        copies = {}
+        for number, path in enumerate(self.find(glob)):
+            with suppress(FileNotFoundError):
+                copies[path] = shutil.copyfile(path, folder / str(number))
+        return copies
+
+    def restore(self, copies: Mapping[Path, Path], glob: str = "") -> Evidence:
+        """Put back those of ``copies`` whose files have changed since."""
+        said = []
+        for path in filter(copies.__contains__, self.find(glob)):
+            if (offset := _first_difference(path, copies[path])) is not None:
+                said.append(f"{self._describe(path)}, which differs from byte {offset:,} on")
+                self.originals.expect_loss()
+                shutil.copyfile(copies[path], path)
+        if not said:
+            return self._nothing(glob)
+        more = f"; and of {len(said) - NAMED_MAX:,} more files" * (len(said) > NAMED_MAX)
+        return Evidence(f"put back an older copy of {'; of '.join(said[:NAMED_MAX])}{more}", True)
+
+    def wipe(self) -> Evidence:
+        """Delete everything in the node's directory but its output."""
+        sizes = [_size(path) for path in NamedFiles(self._directory, ("**/*",)).find()]
+        self.originals.expect_loss()
+        self.originals.empty_directory()
+        return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
 
     def tear(self, rng: random.Random) -> Evidence:
         """Simulate a torn write: append a partial record to the most recently modified file.
@@ -102,40 +144,53 @@ class NamedFiles:
             file.write(part)
         return Evidence(f"left {len(part)} bytes of an unfinished write at the end of {name}", True)
 
-    def mend(self) -> bool:
-        """Flip every damaged bit back, and return whether that was possible for all of them.
+    def find(self, glob: str = "") -> list[Path]:
+        """Return the non-empty files that match ``glob``, or else the system's globs, now.
 
-        A byte that has been overwritten since ``flip_bit`` is left as it is.
+        The node's output is left out, and so is a file that is reached through a link, since it may
+        be somebody else's.
         """
-        whole = True
-        for one in reversed(self._flipped):
-            if _byte(one.path, one.offset) == one.damaged and not _is_linked(one.path):
-                flip(one.path, one.offset, one.bit)
-            else:
-                whole = False
-        self._flipped.clear()
-        return whole
-
-    def find(self) -> list[Path]:
-        """Return the non-empty files that match the globs now, except the node's output log.
-
-        A file that is reached through a link is left out, since it may be somebody else's.
-        """
-        matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
+        patterns = (glob if "/" in glob else f"**/{glob}",) if glob else self._patterns
+        below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
+        matching = {path for each in below for path in self._directory.glob(each)}
         node_files = matching - {self._directory / OUTPUT}
-        return sorted(path for path in node_files if _size(path) and not _is_linked(path))
+        return sorted(path for path in node_files if _size(path) and not is_linked(path))
 
-    def _written(self, path: Path) -> tuple[Path, range]:
-        """Return ``path`` and the range of offsets in it at which a bit may be flipped.
+    def _written(self, glob: str) -> dict[Path, range]:
+        """Return the offsets of the data in the files that the node has written during the run.
 
-        The range covers the data written in this run, except its end, where damage could be
-        mistaken for a torn write.
+        Of a file that has grown, these are the new data; zeros at the end are preallocated space.
+        A ``glob`` may also name files that the node has not written.
         """
-        start, end = self._before.get(path, 0), content_size(path)
-        return path, range(start, end - min(SPARED, (end - start) // 2 + 1))
+        written: dict[Path, range] = {}
+        idle: dict[Path, range] = {}
+        for path in self.find(glob):
+            start, end = self._before.get(path, 0), content_size(path)
+            if end:
+                is_idle = start == end and path.stat().st_mtime_ns == self._modified.get(path)
+                (idle if is_idle else written)[path] = range(start if start < end else 0, end)
+        return written or (idle if glob else {})
 
-    def _nothing(self) -> Evidence:
-        patterns = " or ".join(map(repr, self._patterns))
+    def _aim(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:
+        """Choose a byte other than zero; return its file, its offset, and where damage must end.
+
+        Near the end of the data, damage would look like an unfinished write, which a node may
+        rightly cut off.
+        """
+        written = self._written(glob)
+        for path in rng.sample(list(written), len(written)):
+            span = written[path]
+            if span := span[: -min(SPARED, len(span) // 2 + 1)]:
+                for start in (rng.choice(span), span.start):
+                    if (offset := _first_data(path, start, span.stop)) is not None:
+                        return path, offset, span.stop
+        return None
+
+    def _describe(self, path: Path) -> str:
+        return f"{path.relative_to(self._directory)} ({_size(path):,} bytes)"
+
+    def _nothing(self, glob: str = "") -> Evidence:
+        patterns = " or ".join(map(repr, (glob,) if glob else self._patterns))
         return Evidence(
             f"damaged nothing: the node has not written to any file in {self._directory} that"
             f" matches {patterns} (links are not followed)",
@@ -152,14 +207,6 @@ def _size(path: Path) -> int:
     return known.st_size if stat.S_ISREG(known.st_mode) else 0
 
 
-def _is_linked(path: Path) -> bool:
-    """Return whether a symbolic link lies on the absolute ``path``, or the file has other names."""
-    try:
-        return path.resolve() != path or path.stat().st_nlink > 1
-    except FileNotFoundError:
-        return False
-
-
 def _is_preallocated(path: Path) -> bool:
     """Return whether ``path`` ends in so many zeros that they must be preallocated space."""
     return _size(path) - content_size(path) >= AHEAD_MIN
@@ -170,7 +217,7 @@ def content_size(path: Path) -> int:
     with suppress(FileNotFoundError), path.open("rb") as file:
         end = file.seek(0, 2)
         while end:
-            start = max(0, end - BLOCK)
+            start = max(0, end - CHUNK)
             file.seek(start)
             if content := file.read(end - start).rstrip(b"\0"):
                 return start + len(content)
@@ -178,11 +225,26 @@ def content_size(path: Path) -> int:
     return 0
 
 
-def _byte(path: Path, offset: int) -> int:
-    """Return the byte at ``offset``; -1 if the file is gone or has become shorter."""
-    try:
-        with path.open("rb") as file:
-            file.seek(offset)
-            return next(iter(file.read(1)), -1)
-    except FileNotFoundError:
-        return -1
+def _read(path: Path, start: int, stop: int) -> bytes:
+    with path.open("rb") as file:
+        file.seek(start)
+        return file.read(stop - start)
+
+
+def _first_data(path: Path, start: int, stop: int) -> int | None:
+    """Return the first offset from ``start`` to ``stop`` whose byte is not zero, if any."""
+    for at in range(start, stop, CHUNK):
+        chunk = _read(path, at, min(at + CHUNK, stop))
+        if data := chunk.lstrip(b"\0"):
+            return at + len(chunk) - len(data)
+    return None
+
+
+def _first_difference(path: Path, other: Path) -> int | None:
+    """Return the first offset at which two files differ; ``None`` if they are equal."""
+    with path.open("rb") as one, other.open("rb") as two:
+        while (ours := one.read(CHUNK)) == (theirs := two.read(CHUNK)):
+            if not ours:
+                return None
+        same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
+        return one.tell() - len(ours) + same

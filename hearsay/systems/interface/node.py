@@ -40,7 +40,10 @@ class Node:
         role: Its role, one of ``System.roles``; "" if the system has none.
         roles: The names of the nodes of each role: ``node.roles["shard"] == ("n1", "n2")``.
         starts: How often the node has been started so far.  In ``System.command``, 0 means that
-            this is its first start, and anything else that it is a restart.
+            this is its first start, and anything else that it is a restart.  It is 0 again after a
+            fault has deleted the node's directory.
+        wipes: How often that has happened.  A node that lost its disk may have to join the cluster
+            in another way than at the beginning.
         process: In ``System.connect``, the number of the process that needs the client.
         conditions: In ``System.command``, those of ``System.failpoints`` that hold from the start.
     """
@@ -57,6 +60,7 @@ class Node:
     role: str = ""
     roles: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     starts: int = field(default=0, compare=False)
+    wipes: int = field(default=0, compare=False)
     process: int | None = None
     conditions: tuple[MachineCondition, ...] = ()
 

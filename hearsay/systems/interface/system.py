@@ -118,6 +118,8 @@ class System(abc.ABC):
         syncs_directories: True if your system syncs a directory before it relies on a file's
             creation, renaming or deletion there.  A power loss then undoes those that it has not
             synced; by default they all survive.
+        tolerates_damage: True if your system stays correct when files of a minority of its nodes
+            are corrupted or lost.  Only then do ``--faults all`` and campaigns draw such damage.
         grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
             client gives up by itself at that limit, so that its own error gets into the history.
         messages: How proxies can tell single messages apart.  With "lines", each message between
@@ -166,6 +168,7 @@ class System(abc.ABC):
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ("**/*",)
     syncs_directories: bool = False
+    tolerates_damage: bool = False
     messages: Literal["lines", "grpc"] | Multiplexed | None = None
     smart_clients: bool = False
     never_blocks: bool = False
@@ -316,7 +319,7 @@ class System(abc.ABC):
         raise NotImplementedError
 
     def damage(self, node: Node, how: Damage) -> Effect:
-        """Damage the files of ``node``, which is down; implement this or name ``files``.
+        """Damage the files of ``node``, which is down, in place of Hearsay's own means.
 
         "tear" leaves an unfinished write, "flip-bit" corrupts synced data, and "wipe" deletes all
         data.  The node must then start again, and get what it lacks from the others.
@@ -324,7 +327,10 @@ class System(abc.ABC):
         raise NotImplementedError
 
     def indispensable(self, node: Node, nodes: Sequence[Node]) -> Reason:
-        """Return why ``damage`` must not destroy data of ``node`` now; ``None`` if it may."""
+        """Return why a fault must not destroy data of ``node`` now; ``None`` if it may.
+
+        Unless you override this, damage stays on the same minority of nodes throughout a run.
+        """
         del node, nodes
         return None
 

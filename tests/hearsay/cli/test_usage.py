@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 from pathlib import Path
 
@@ -139,12 +140,21 @@ def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
 def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
     system = str(ROOT / "examples" / "faults.py")
     lines = hearsay_here("faults", "--system", system).stdout.splitlines()
-    listed = dict(line.split(maxsplit=1) for line in lines)
-    assert listed["compact"] == "The store rewrites its log"
-    assert "outage" in listed
+    assert max(map(len, lines)) <= 80
+    working, _, others = "\n".join(lines).partition("Not here:")
+    assert re.search(r"By the system's methods:\n  compact +The store rewrites its log", working)
+    assert re.search(r"By signals:\n  kill ", working)
+    assert re.search(r"membership.*:\n.* needs add_node", others)
     refused = hearsay_here("faults", "membership", "--system", system)
-    assert (refused.returncode, "membership" in listed) == (2, False)
+    assert (refused.returncode, "membership" in working) == (2, False)
     assert "needs add_node() and remove_node()" in refused.stderr
+
+
+def test_faults_that_need_more_nodes_do_not_work() -> None:
+    kinds = json.loads(hearsay_here("faults", "--nodes", "1", "--json").stdout)
+    why_not = {each["kind"]: each["why_not"] for each in kinds if not each["works"]}
+    assert why_not["partition"] == "needs more than 1 node"
+    assert "kill" not in why_not
 
 
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:

@@ -13,7 +13,7 @@ from hearsay.errors import BadInput
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
-from hearsay.nemesis.fault import Custom, Kill, kind_of
+from hearsay.nemesis.fault import Custom, FlipBit, Kill, kind_of
 from hearsay.nemesis.kinds import KINDS, faults_of
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
@@ -162,7 +162,8 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
     assert catalogue.suffered() == STOCK.suffered()
-    assert catalogue.routine() == KINDS
+    assert catalogue.routine() == tuple(kind for kind in KINDS if kind != "damage")
+    assert catalogue.left_out(node_names(5)) == {}
 
 
 def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
@@ -184,3 +185,31 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     with pytest.raises(MalformedSchedule, match="3: kind: bump-clock: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
+
+
+def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
+    frail, sturdy = system(command=method), system(command=method, tolerates_damage=True)
+    five = {"flip-bit", "zero-block", "truncate-file", "restore-file", "lose-disk"}
+    assert faults(frail, "damage") == five
+    assert five.isdisjoint(faults(frail, "disk"))
+    assert "damage" not in catalogue_of(frail).routine()
+    left_out = catalogue_of(frail).left_out(THREE)
+    assert left_out["only on request, or with System.tolerates_damage"] == ["damage"]
+    assert "damage" in catalogue_of(sturdy).routine()
+
+
+def test_a_systems_own_damage_replaces_hearsays() -> None:
+    assert faults(system(command=method, damage=method), "damage") == {"flip-bit", "lose-disk"}
+
+
+def test_a_schedule_may_name_the_files_to_damage() -> None:
+    written = '[[fault]]\nat = 1\nkind = "flip-bit"\ntarget = "any"\nfiles = "{}"'
+    read = toml_schedule.read(written.format("*.wal"), THREE, catalogue_of(Store()))
+    assert schedule.decode(schedule.encode(read)).steps[0].fault == FlipBit(
+        AnyNode(), files="*.wal"
+    )
+    with pytest.raises(MalformedSchedule, match="simulated nodes have no files"):
+        toml_schedule.read(written.format("*.wal"), THREE)
+    for glob in ("../n1/*", "/etc/*", ".", "a**"):
+        with pytest.raises(MalformedSchedule, match=r"5: files: .* is not a glob within"):
+            toml_schedule.read(written.format(glob), THREE, catalogue_of(Store()))

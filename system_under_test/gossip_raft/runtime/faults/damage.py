@@ -15,7 +15,6 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     HEADER_BYTES,
     payload_at,
 )
-from hearsay.system_under_test.processes.bits import flip
 
 WAL: Final = "wal.log"
 KEPT: Final = frozenset({"trace.jsonl", "server.log", "lock", FILE_NAME})
@@ -41,10 +40,10 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
     at = rng.randrange(parts)
     if at >= len(records) - 1:
         (snapshot,) = snapshots
-        flip(snapshot, rng.randrange(snapshot.stat().st_size), rng.randrange(8))
+        _flip(snapshot, rng.randrange(snapshot.stat().st_size), rng.randrange(8))
         return Evidence("flipped a bit of the snapshot", effect=True)
     start, end = records[at]
-    flip(log, rng.randrange(start, end), rng.randrange(8))
+    _flip(log, rng.randrange(start, end), rng.randrange(8))
     return Evidence(f"flipped a bit of log record {at} of {len(records)}", effect=True)
 
 
@@ -75,3 +74,11 @@ def _records(data: bytes) -> list[tuple[int, int]]:
         found.append((start, end))
         start = end
     return found
+
+
+def _flip(path: Path, offset: int, bit: int) -> None:
+    with path.open("r+b") as file:
+        file.seek(offset)
+        (byte,) = file.read(1)
+        file.seek(offset)
+        file.write(bytes((byte ^ 1 << bit,)))

@@ -2,19 +2,33 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
 import random
+import signal
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
 
+from hearsay import Node, System
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
-from hearsay.nemesis.fault import Fault, FillDisk, FlipBit, TearLog
+from hearsay.nemesis.fault import (
+    Fault,
+    FillDisk,
+    FlipBit,
+    LoseDisk,
+    RestoreFile,
+    TearLog,
+    TruncateFile,
+    ZeroBlock,
+)
 from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.target import All, Named
+from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.names import NodeId
+from hearsay.systems.faults import damage
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.processes import SystemRunner
@@ -34,6 +48,9 @@ class Watched(SystemRunner):
     """
 
     deaths: tuple[str, ...] = ()
+
+    def pid(self, node: str) -> int:
+        return self._first_processes()[node]
 
     async def read(self, node: int) -> tuple[int, ...]:
         client = self.client(ProcessId(0), node)
@@ -89,16 +106,54 @@ async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> Non
         assert await system.read(0) != tuple(ELEMENTS)
 
 
-async def test_only_a_minority_has_damaged_files(tmp_path: Path) -> None:
+@pytest.mark.deep
+async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=3, checksums="no") as system:
-        first = await inject(FlipBit(Named((NodeId("n1"),))), system, random.Random(1))
-        await undo(first, system)
-        second = await inject(FlipBit(Named((NodeId("n2"),))), system, random.Random(1))
-        assert "skipped, because files of n1 are already damaged" in second.detail
-        did = await undo(second, system)
-        assert did.effect is False
-        assert did.words == second.detail
-        assert await system.read(2) == tuple(ELEMENTS)
+        for fault in (FlipBit(Named((NodeId("n1"),))), RestoreFile(All()), ZeroBlock(AnyNode())):
+            done = await inject(fault, system, random.Random(1))
+            assert done.nodes == ("n1",)
+            await undo(done, system)
+        assert await system.read(0) == await system.read(2) == tuple(ELEMENTS)
+
+
+async def test_a_lost_disk_makes_the_next_start_a_first_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(damage, "STEADY_S", 0)
+    async with sets(tmp_path) as system:
+        kind, asked = type(system.guarded.system), list[Node]()
+        command = kind.command
+
+        def noting(self: System, node: Node) -> object:
+            asked.append(node)
+            return command(self, node)
+
+        monkeypatch.setattr(kind, "command", noting)
+        assert (await undo(await inject(LoseDisk(All()), system, random.Random(1)), system)).effect
+        assert [(node.starts, node.wipes) for node in asked] == [(0, 1)]
+        assert await system.read(0) == ()
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("fault", "outcome", "state"),
+    [
+        (FlipBit, "the damage was undone", "every node serves"),
+        (TruncateFile, "it stays down", "left down with damaged files: n1"),
+    ],
+)
+async def test_a_damaged_node_may_die_later(
+    tmp_path: Path, fault: type[FlipBit | TruncateFile], outcome: str, state: str
+) -> None:
+    async with sets(tmp_path, nodes=2, checksums="no") as system:
+        notes = asyncio.Queue[str]()
+        system.on_note = notes.put_nowait
+        await undo(await inject(fault(Named((NodeId("n1"),))), system, random.Random(1)), system)
+        os.kill(system.pid("n1"), signal.SIGKILL)
+        note = await asyncio.wait_for(notes.get(), 30)
+        assert note.startswith(f"n1 exited with damaged files, so {outcome}")
+        assert await system.settle(30) == (True, state, ())
+        assert await system.read(1) == tuple(ELEMENTS), "from n0, if n1 stays down"
 
 
 async def test_an_unfinished_write_is_cut_off(tmp_path: Path) -> None:
@@ -133,8 +188,8 @@ async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fault", "careless"),
     [
-        pytest.param("flip-bit", "checksums", marks=pytest.mark.deep),
-        pytest.param("tear,flip-bit", "", marks=pytest.mark.deep),
+        pytest.param("damage", "checksums", marks=pytest.mark.deep),
+        pytest.param("tear,damage", "", marks=pytest.mark.deep),
     ],
 )
 def test_a_run_catches_a_store_that_is_careless_with_its_disk(

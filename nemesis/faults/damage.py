@@ -1,0 +1,122 @@
+"""The faults that destroy data that a node had synced, while the node is down."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+from typing import ClassVar, TypeAlias
+
+from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.target import describe_target
+from hearsay.system_under_test.control import (
+    Corruptible,
+    Corruption,
+    Damageable,
+    Evidence,
+    Killable,
+)
+from hearsay.system_under_test.names import NodeId
+
+
+class DamageFault(NodeFault, frozen=True):
+    """The base of faults that kill the target and damage its disk; ``undo`` starts it again.
+
+    The node may then refuse to run, or recover its data from the other nodes.
+    """
+
+    needs: ClassVar[tuple[type, ...]] = (Damageable, Killable)
+    silences = True
+    damages = True
+
+    async def undo(self, nodes: Sequence[NodeId], system: Damageable) -> Evidence:
+        return await system.start_damaged(*nodes)
+
+
+class LoseDisk(DamageFault, frozen=True, tag="lose-disk"):
+    """A fault that kills the target and deletes all its data."""
+
+    def describe(self) -> str:
+        return f"delete all data of {describe_target(self.target)}"
+
+    async def do(self, node: NodeId, system: Damageable) -> Evidence:
+        return await system.lose_disk(node)
+
+
+class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
+    """The base of faults that damage single files.
+
+    ``files`` is a glob, relative to the node's directory; without a "/" it matches at any depth.
+    By default the system says which files hold its data.
+    """
+
+    needs: ClassVar[tuple[type, ...]] = (Corruptible, Damageable, Killable)
+    how: ClassVar[Corruption]
+
+    files: str = ""
+
+    def __post_init__(self) -> None:
+        path = PurePosixPath(self.files)
+        is_odd = any(part == ".." or ("**" in part and part != "**") for part in path.parts)
+        if self.files and (is_odd or path.is_absolute() or not path.parts):
+            raise ValueError(
+                f'files: {self.files!r} is not a glob within the node\'s directory, such as "*.wal"'
+            )
+
+    async def do(self, node: NodeId, system: Corruptible) -> Evidence:
+        return await system.corrupt(node, self.how, self.files)
+
+    def _of(self, default: str) -> str:
+        return f"{self.files or default} of {describe_target(self.target)}"
+
+
+class FlipBit(FileFault, frozen=True, tag="flip-bit"):
+    """A fault that kills the target and damages something that was durable on its disk."""
+
+    needs = (Damageable, Killable)
+    how = "flip-bit"
+
+    def describe(self) -> str:
+        return f"flip a bit {'in' if self.files else 'on'} {self._of('the disk')}"
+
+    async def do(self, node: NodeId, system: Corruptible) -> Evidence:
+        return await (super().do(node, system) if self.files else system.flip_bit(node))
+
+
+class ZeroBlock(FileFault, frozen=True, tag="zero-block"):
+    """A fault that kills the target and overwrites a block of one of its files with zeros."""
+
+    how = "zero-block"
+
+    def describe(self) -> str:
+        return f"zero a block in {self._of('a file')}"
+
+
+class TruncateFile(FileFault, frozen=True, tag="truncate-file"):
+    """A fault that kills the target and cuts off the end of the data in one of its files."""
+
+    how = "truncate-file"
+
+    def describe(self) -> str:
+        return f"cut off the end of {self._of('a file')}"
+
+
+class RestoreFile(FileFault, frozen=True, tag="restore-file"):
+    """A fault that kills the target and puts older copies of its files back."""
+
+    how = "restore-file"
+
+    def describe(self) -> str:
+        return f"put back older copies of {self._of('the files')}"
+
+
+AnyDamageFault: TypeAlias = FlipBit | ZeroBlock | TruncateFile | RestoreFile | LoseDisk
+
+
+def is_damage(fault: object) -> bool:
+    """Return whether ``fault`` destroys data that a node had synced."""
+    return isinstance(fault, NodeFault) and fault.damages
+
+
+def needs_files(fault: object) -> bool:
+    """Return whether only a system that is ``Corruptible`` can suffer ``fault``."""
+    return isinstance(fault, FileFault) and (Corruptible in fault.needs or bool(fault.files))
