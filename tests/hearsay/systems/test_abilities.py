@@ -60,7 +60,7 @@ def faults(made: System, kind: str) -> set[str]:
         ("command add_node remove_node", "membership", "remove-node"),
         ("command transfer_leadership", "membership", "transfer-leadership"),
         ("address cut heal", "non-transitive", "non-transitive"),
-        ("command", "disk", "fill-disk flip-bit slow-disk fail-sync read-only-disk"),
+        ("command", "disk", "fill-disk slow-disk fail-sync read-only-disk"),
     ],
 )
 def test_a_kind_keeps_the_variants_that_are_possible(

@@ -201,4 +201,4 @@ def test_a_run_catches_a_store_that_is_careless_with_its_disk(
         *("--faults", fault, "--time", "6", "--seed", "1", "--store", tmp_path),
     )
     assert done.returncode == (1 if careless else 0), done
-    assert ("lost-element" in done.stdout) == bool(careless)
+    assert ("despite its damaged files" in done.stdout) == bool(careless)
