@@ -48,7 +48,7 @@ class EtcdCluster:
         for number, (client, peer) in enumerate(ports):
             self._processes.append(await self._start_member(number, client, peer, peers))
         async with asyncio.timeout(START_TIMEOUT_S):
-            await self._find_leader([client.address for client, _ in ports])
+            await self.find_leader([client.address for client, _ in ports])
 
     async def load(self, outstanding: int, limit: Limit) -> Round:
         put, request = self._put, self._message("PutRequest")
@@ -85,7 +85,8 @@ class EtcdCluster:
                 stderr=log,
             )
 
-    async def _find_leader(self, addresses: list[str]) -> None:
+    async def find_leader(self, addresses: list[str]) -> None:
+        """Send all writes from now on to the leader among the members at ``addresses``."""
         request = self._message("StatusRequest")()
         while True:
             for address in addresses:

@@ -417,6 +417,8 @@ class SystemRunner(Linked, Machines, Operator):
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
         if was_down := not member.running:
+            if member.process is not None:
+                await member.process.ended()  # Its last exit is judged by what it had suffered.
             if node in self._crashes:
                 await self._crashes[node].disarm()
             self._forget_disk_errors(node)

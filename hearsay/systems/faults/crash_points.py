@@ -126,8 +126,8 @@ class CrashPoints:
 
     async def _crash_at(self, point: _Point) -> None:
         if (reached := await point.reached) is None:
-            made = f"{point.seen} of {point.count} such calls on {', '.join(point.globs)}"
-            self._did = Evidence(f"{self._directory.name} made only {made}", effect=False)
+            calls = f"such calls of {self._directory.name} on {', '.join(point.globs)}"
+            self._did = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
         thread, call = reached
         if point.moment in _AFTER:

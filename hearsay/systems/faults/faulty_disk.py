@@ -40,6 +40,7 @@ _FREES: Final = 0x02 | 0x08
 _PART: Final = struct.Struct("=8xQ")
 """A ``struct iovec``, of which only the length matters."""
 _PARTS_MAX: Final = 1024
+_SAMPLE: Final = 1 << 16
 
 
 @dataclass(slots=True)
@@ -132,7 +133,7 @@ def _error(active: _Active, call: Call) -> int:
 
 
 def _needs_room(call: Call) -> bool:
-    """Return whether a call makes its file longer, or fills a part of it that holds no data yet.
+    """Return whether a call makes its file longer, or fills a part of it that has only zeros.
 
     So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
     would hardly ever notice.
@@ -148,7 +149,7 @@ def _needs_room(call: Call) -> bool:
         start, length = _span(call, size)
         if start < 0 or length <= 0:
             return False
-        return start >= size or os.lseek(file, start, os.SEEK_HOLE) < start + length
+        return start + length > size or not any(os.pread(file, min(length, _SAMPLE), start))
     finally:
         os.close(file)
 

@@ -1,0 +1,81 @@
+"""A program crashes exactly before or after the chosen call, and only then."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from hearsay.system_under_test.control import CALLS, Evidence, Moment
+from hearsay.system_under_test.processes import tree
+from hearsay.systems.faults.crash_points import CrashPoints
+from hearsay.systems.faults.globs import matches
+from tests.hearsay.systems.supervisor.supervised import Supervised, supervised
+
+pytestmark = pytest.mark.live
+
+SAVE = (
+    "[(os.write(file := os.open(f'd/{n}.tmp', os.O_WRONLY | os.O_CREAT), b'x'), os.fsync(file),"
+    " os.rename(f'd/{n}.tmp', f'd/{n}.wal')) for n in (1, 2, 3)]"
+)
+
+
+@contextmanager
+def crashable(tmp_path: Path) -> Iterator[tuple[Supervised, CrashPoints]]:
+    async def kill() -> None:
+        await asyncio.to_thread(tree.kill, program.process.pid)
+
+    (directory := tmp_path / "n0").mkdir()
+    (directory / "d").mkdir()
+    points = CrashPoints(directory, ["d/*.wal"], CALLS, kill)
+    with supervised(directory, points) as program:
+        yield program, points
+
+
+def sizes_in(directory: Path) -> dict[str, int]:
+    return {path.name: path.stat().st_size for path in directory.iterdir()}
+
+
+@pytest.mark.parametrize(
+    ("moment", "count", "glob", "said", "sizes"),
+    [
+        (Moment.BEFORE_WRITE, 2, "*.tmp", "before write of d/2.tmp", {"1.wal": 1, "2.tmp": 0}),
+        (Moment.AFTER_WRITE, 1, "d/2.*", "after write of d/2.tmp", {"1.wal": 1, "2.tmp": 1}),
+        (Moment.AFTER_SYNC, 1, "*", "after fsync of d/1.tmp", {"1.tmp": 1}),
+        (Moment.ANY, 3, "*", "d/1.tmp to d/1.wal", {"1.tmp": 1}),
+        (Moment.AFTER_RENAME, 2, "", "d/2.tmp to d/2.wal", {"1.wal": 1, "2.wal": 1}),
+    ],
+)
+async def test_the_crash_comes_at_the_chosen_call(  # noqa: PLR0917
+    tmp_path: Path, moment: Moment, count: int, glob: str, said: str, sizes: dict[str, int]
+) -> None:
+    with crashable(tmp_path) as (program, points):
+        await points.arm(moment, count, glob)
+        assert await asyncio.to_thread(program.do, SAVE) == ""
+        did = await points.report()
+    assert did.effect
+    assert did.words.startswith("n0 crashed")
+    assert did.words.endswith(said)
+    assert sizes_in(tmp_path / "n0" / "d") == sizes
+
+
+async def test_a_point_that_is_not_reached_is_said_so_and_forgotten(tmp_path: Path) -> None:
+    with crashable(tmp_path) as (program, points):
+        await points.arm(Moment.BEFORE_SYNC, 2, "1.*")
+        assert program.do(SAVE) == "ok"
+        assert await points.report() == Evidence("such calls of n0 on **/1.*: 1", False)
+        assert program.do(SAVE) == "ok"
+        assert await points.report() == Evidence()
+
+
+@pytest.mark.parametrize("glob", ["*", "**/*", "*.log", "a/*", "a/**/*.log", "**/b/*", "./a/?.log"])
+def test_a_glob_matches_what_pathlib_finds(tmp_path: Path, glob: str) -> None:
+    names = ("x.log", ".hidden", "a/y.log", "a/b/z.log", "a/b/z.txt")
+    (tmp_path / "a" / "b").mkdir(parents=True)
+    for name in names:
+        (tmp_path / name).touch()
+    found = {str(path.relative_to(tmp_path)) for path in tmp_path.glob(glob) if path.is_file()}
+    assert {name for name in names if matches(name, glob)} == found

@@ -1,0 +1,147 @@
+"""A supervisor shows its handlers the calls that they trap, and does what they decide."""
+
+from __future__ import annotations
+
+import errno
+import math
+import os
+import shutil
+import subprocess
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from queue import Queue
+
+import pytest
+
+from hearsay.system_under_test.processes import tree
+from hearsay.systems.supervisor import trial
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, Call
+from hearsay.systems.supervisor.filter import Trap, traps_of
+from hearsay.systems.supervisor.handler import Answer, Decision, Hold
+from tests.hearsay.systems.supervisor.supervised import supervised
+
+pytestmark = pytest.mark.live
+
+OPEN = "file = os.open('data', os.O_RDWR | os.O_CREAT); os.ftruncate(file, 4096)"
+OLD_KERNEL = "hand_over._WAIT_KILLABLE_RECV = 1 << 20"
+"""Makes this kernel reject the flag, as those before 5.19 do."""
+
+
+class Scripted:
+    """A handler that notes the files of each call, and then asks ``decide``."""
+
+    def __init__(self, *traps: Trap, decide: Callable[[], Decision] = lambda: None) -> None:
+        self.traps = traps
+        self.decide = decide
+        self.seen: Queue[tuple[str, ...]] = Queue()
+
+    def handle(self, call: Call) -> Decision:
+        self.seen.put(call.paths)
+        return self.decide()
+
+
+def test_a_call_names_its_files(tmp_path: Path) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "link").symlink_to("real")
+    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat", 2, os.O_DSYNC))
+    expected = {
+        "os.fsync(file)": ["data"],
+        "mmap.mmap(file, 4096).flush()": ["data"],
+        "os.rename('data', 'link/../link/new')": ["data", "real/new"],
+        "os.rename('new', 'old', src_dir_fd=os.open('real', 0))": ["real/new", "old"],
+        "os.open('link/direct', os.O_CREAT | os.O_DSYNC)": ["real/direct"],
+        "os.unlink('old'); os.fdatasync(file)": ["old"],
+        "os.fsync(os.pipe()[1])": [],
+        "os.fsync(999)": [],
+        "ctypes.CDLL(None).rename(None, None)": [],
+    }
+    with supervised(tmp_path, handler) as program:
+        program.do(OPEN)
+        for line, names in expected.items():
+            program.do(line)
+            assert handler.seen.get_nowait() == tuple(f"{tmp_path}/{name}" for name in names), line
+        assert handler.seen.empty()
+        assert not program.failures
+
+
+@pytest.mark.parametrize("kernel", ["", OLD_KERNEL])
+def test_a_held_call_goes_on_to_the_next_handler(tmp_path: Path, kernel: str) -> None:
+    holds = Scripted(Trap("fsync"), decide=lambda: Hold(math.inf))
+    fails = Scripted(Trap("fsync"), Trap("fdatasync"), decide=lambda: Answer(errno.EIO))
+    last = Scripted(Trap("fsync"))
+    with supervised(tmp_path, holds, fails, last, before=kernel) as program:
+        assert program.do(f"{OPEN}; os.fdatasync(file)") == "EIO"
+        assert holds.seen.empty()
+        program.begin("os.fsync(file)")
+        holds.seen.get(timeout=30)
+        assert fails.seen.qsize() == 1
+        program.supervisor.release()
+        assert program.outcome() == "EIO"
+        assert last.seen.empty()
+
+
+def test_a_process_can_be_stopped_while_its_main_thread_is_held(tmp_path: Path) -> None:
+    holds = Scripted(Trap("fsync"), decide=lambda: Hold(math.inf))
+    with supervised(tmp_path, holds) as program:
+        program.do(f"{OPEN}; other = threading.Thread(target=threading.Event().wait)")
+        program.begin("other.start(); os.fsync(file)")
+        holds.seen.get(timeout=30)
+        (stopped,) = tree.stop(program.process.pid)
+        threads = {int(path.name) for path in Path(f"/proc/{stopped.pid}/task").iterdir()}
+        assert [tree.is_stopped(other) for other in threads - {stopped.pid}] == [True]
+
+
+def test_a_handler_that_fails_is_reported_once_and_harms_no_call(tmp_path: Path) -> None:
+    def decide() -> Decision:
+        raise ZeroDivisionError
+
+    with supervised(tmp_path, Scripted(Trap("fsync"), decide=decide)) as program:
+        assert program.do(f"{OPEN}; os.fsync(file); os.fsync(file)") == "ok"
+        assert [type(error) for error in program.failures] == [ZeroDivisionError]
+
+
+def test_no_thread_or_descriptor_is_left(tmp_path: Path) -> None:
+    def held() -> tuple[set[threading.Thread], set[Path]]:
+        return set(threading.enumerate()), {path.resolve() for path in fds.iterdir()}
+
+    fds = Path("/proc/self/fd")
+    threads, files = held()
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        program.do(f"{OPEN}; os.fsync(file)")
+    assert held()[0] <= threads
+    assert held()[1] <= files
+
+
+def compiled(directory: Path, source: str, *flags: str) -> Path:
+    program = directory / "program"
+    command = ("cc", "-x", "c", "-", "-static", *flags, "-o", program)
+    if not shutil.which("cc") or subprocess.run(command, input=source.encode()).returncode:  # noqa: PLW1510
+        pytest.skip("no C compiler builds static programs here")
+    return program
+
+
+def test_a_static_child_is_supervised(tmp_path: Path) -> None:
+    source = "#include <errno.h>\n#include <unistd.h>\nint main() { return fsync(1) ? errno : 0; }"
+    static = compiled(tmp_path, source)
+    with supervised(tmp_path, Scripted(Trap("fsync"), decide=lambda: Answer(errno.EIO))) as program:
+        assert program.do(f"raise OSError(subprocess.call('{static}'), '')") == "EIO"
+
+
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="needs the calls of i386")
+def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
+    source = 'void _start() { __asm__("mov $1, %eax; mov $0, %ebx; int $0x80"); }'
+    foreign = compiled(tmp_path, source, "-nostdlib")
+    if subprocess.call(foreign):
+        pytest.skip("this kernel runs no 32-bit programs")
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        assert program.do(f"subprocess.check_call('{foreign}')") == "ok"
+        assert "32-bit program" in str(*program.failures)
+
+
+def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_path: Path) -> None:
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        ask = "from hearsay.systems.supervisor import trial; why = trial.obstacle()"
+        assert program.do(f"import site; site.main(); {ask}") == "ok"
+        assert program.do("assert 'WSL2' in why, why") == "ok"
+    assert trial.obstacle() is None
