@@ -3,7 +3,7 @@
 * "clock": ``Bumped``, ``Skewed``, ``Drifting`` and ``Strobing``; ``SteadyClock`` ends them all.
 * "disk": ``Full``, ``SlowToSync``, ``ReadOnly`` and ``FailingSync``.
 * "power": ``PowerLoss``.
-* "crash": ``CrashPoint``, at a ``Moment``.
+* "crash": ``CrashPoint``, at the ``Moment`` ``ANY``, ``PERSIST``, ``PERSISTED`` or ``SEND``.
 
 ``SteadyClock`` and ``PowerLoss`` happen at once, and are never lifted.  ``Failpoint`` is any of
 these; ``msgspec.json.encode`` turns one into JSON.

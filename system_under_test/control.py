@@ -302,8 +302,8 @@ class Corruptible(Damageable, Protocol):
 class Moment(Enum):
     """A kind of crash point: a step of a node, such as a write, at which it can be killed.
 
-    A system with failpoints for crashes knows the ``STEPS``; for any other, Hearsay finds the
-    ``CALLS`` among its system calls.
+    The first four are for a system with failpoints for crashes. For any other, Hearsay finds
+    ``ANY`` and the rest among its system calls.
     """
 
     ANY = "any"

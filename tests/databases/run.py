@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 import sys
@@ -34,10 +35,13 @@ class Trial:
     Attributes:
         arguments: The arguments of ``hearsay run``.
         found: A text that must occur in ``verdict.json``; "" if the run must be valid.
+        programs: An environment variable that names a directory to put first on ``PATH``, for
+            another version of the database.  Without that variable, the trial is skipped.
     """
 
     arguments: str
     found: str = ""
+    programs: str = ""
 
 
 _GOSSIP: Final = (
@@ -72,6 +76,10 @@ TRIALS: Final = (
     ),
     Trial("--system etcd --faults clock,skew,strobe,drift --time 25"),
     Trial("--system etcd --faults clock,skew,strobe,drift,kill --time 25"),
+    Trial("--system etcd --nodes 1 --faults crash"),
+    Trial("--system etcd --nodes 1 --faults crash", "Stale read", programs="ETCD_3_4_16"),
+    Trial("--system etcd --faults crash,fail-sync"),
+    Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
@@ -165,8 +173,13 @@ def attempt(trial: Trial, seed: int = 1) -> Result:
     with tempfile.TemporaryDirectory(prefix="long-" * 20) as store:
         Path(store).chmod(0o755)  # If we are root, other users run the databases.
         arguments = (*shlex.split(trial.arguments), "--seed", str(seed), "--store", store)
+        path = os.pathsep.join(filter(None, map(os.environ.get, (trial.programs, "PATH"))))
         done = subprocess.run(
-            command("run", *arguments), capture_output=True, text=True, check=False
+            command("run", *arguments),
+            env={**os.environ, "PATH": path},
+            capture_output=True,
+            text=True,
+            check=False,
         )
         verdicts = "".join(file.read_text() for file in Path(store).glob("*/*/verdict.json"))
     wanted = ExitCode.INVALID if trial.found else ExitCode.VALID
@@ -184,6 +197,9 @@ def main() -> int:
     wrong = 0
     for trial in TRIALS:
         if len(sys.argv) > 1 and shlex.split(trial.arguments)[1] not in sys.argv[1:]:
+            continue
+        if trial.programs and trial.programs not in os.environ:
+            print(f"skip  hearsay run {trial.arguments}: ${trial.programs} is not set")
             continue
         result = attempt(trial)
         wrong += not result.is_expected

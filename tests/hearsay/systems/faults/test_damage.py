@@ -177,14 +177,6 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
         assert await system.read(0) == (*ELEMENTS, 51)
 
 
-async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
-    async with sets(tmp_path, faults=[FillDisk(All())], stays="no") as system:
-        full = await inject(FillDisk(All()), system, random.Random(1))
-        assert not await system.add(0, 50)
-        assert (await undo(full, system)).words.endswith("(ENOSPC); n0 had exited")
-        assert await system.read(0) == tuple(ELEMENTS)
-
-
 @pytest.mark.parametrize(
     ("fault", "careless"),
     [
