@@ -54,7 +54,7 @@ def _trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
     weighted: list[tuple[Trigger, int]] = [
         (Leads(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS)), 8 if deposes else 1),
         (LogsLine(pattern, count=1 if catalogue.log_events else rng.choice(_COUNTS)), 4),
-        (ChangesFile("**", _QUIET_NS, count=rng.choice(_COUNTS) if _restarts(first) else 1), 4),
+        (ChangesFile("*", _QUIET_NS, count=rng.choice(_COUNTS) if _restarts(first) else 1), 4),
     ]
     if _restarts(first):
         weighted.append((Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS)), 3))

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from hearsay.nemesis.globs import anywhere, matches
 from hearsay.system_under_test.names import Nanos, NodeId
 
 LINE_MAX: Final = 200
@@ -103,8 +102,8 @@ class LogsLine(_Trigger, frozen=True, tag="log"):
 class ChangesFile(_Trigger, frozen=True, tag="file"):
     """A trigger: a node creates, writes, renames or deletes a file that matches ``glob``.
 
-    The glob is relative to the node's directory.  Only a file that has not changed for
-    ``quiet_ns`` counts, which tells rarely written files from busy ones.
+    The glob is relative to the node's directory; without a slash it matches at any depth.  Only a
+    file that has not changed for ``quiet_ns`` counts, which tells rare writes from busy files.
     """
 
     glob: str
@@ -112,22 +111,18 @@ class ChangesFile(_Trigger, frozen=True, tag="file"):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not self._parts or self.glob.startswith("/") or ".." in self._parts:
+        if not self.glob or self.glob.startswith("/") or ".." in self.glob.split("/"):
             raise ValueError(
                 f'glob: {self.glob!r} is not a glob within the node\'s directory, like "data/*.log"'
             )
         if self.quiet_ns < 0:
             raise ValueError("quiet_ns: the time is negative")
 
-    @property
-    def _parts(self) -> list[str]:
-        return [part for part in self.glob.split("/") if part not in ("", ".")]
-
     def _is_about(self, subject: str, quiet_ns: int) -> bool:
-        return quiet_ns >= self.quiet_ns and _fits(subject.split("/"), self._parts)
+        return quiet_ns >= self.quiet_ns and matches(subject, anywhere(self.glob))
 
     def _happens(self) -> str:
-        what = "a file" if self.glob == "**" else self.glob
+        what = "a file" if self.glob == "*" else self.glob
         quiet = f" that was left alone for {self.quiet_ns / 1e9:g} s" if self.quiet_ns else ""
         return f"changes {what}{quiet}"
 
@@ -165,12 +160,3 @@ class Succession:
         is_new = self._leader not in (None, leader) or self._has_restarted
         self._leader, self._has_restarted = leader, False
         return is_new
-
-
-def _fits(path: Sequence[str], glob: Sequence[str]) -> bool:
-    """Match the parts of a path against those of a glob; "**" stands for any number of them."""
-    if not glob:
-        return not path
-    if glob[0] == "**":
-        return any(_fits(path[skipped:], glob[1:]) for skipped in range(len(path) + 1))
-    return bool(path) and fnmatchcase(path[0], glob[0]) and _fits(path[1:], glob[1:])

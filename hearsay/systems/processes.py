@@ -358,8 +358,9 @@ class SystemRunner(Linked, Machines, Operator):
         if starts:
             timeout = LONE_START_MAX_S if is_lone else None
             await self._unless_hurried(asyncio.wait(starts.values(), timeout=timeout))
-        ended = [self._starting.pop(node) for node, start in starts.items() if start.done()]
-        await asyncio.gather(*ended)
+        # A start is gone if a crash point has killed its node meanwhile.
+        ended = [node for node in starts if node in self._starting and starts[node].done()]
+        await asyncio.gather(*map(self._starting.pop, ended))
 
     async def _stop_starting(self, node: NodeId) -> None:
         """Cancel the start of ``node`` if it is still going on by itself."""

@@ -81,6 +81,7 @@ TRIALS: Final = (
     Trial("--system etcd --faults crash,fail-sync"),
     Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
     Trial("--system etcd --faults flip-bit --time 15"),
+    Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),

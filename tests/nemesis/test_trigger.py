@@ -63,9 +63,9 @@ def test_bad_trigger_is_refused_with_line_and_field(when: str, error: str) -> No
 
 @pytest.mark.parametrize(
     ("glob", "matched"),
-    [("epoch", 1), ("*", 1), ("./a/*", 1), ("**/epoch", 3), ("a/**", 2), ("**", 3), ("epo", 0)],
+    [("epoch", 3), ("./*", 1), ("a/*", 1), ("a/**/epoch", 2), ("a/**", 2), ("*", 3), ("epo", 0)],
 )
-def test_star_stays_within_a_directory(glob: str, matched: int) -> None:
+def test_glob_with_a_slash_starts_at_the_directory_of_the_node(glob: str, matched: int) -> None:
     events = (Occurrence(ChangesFile, N0, path) for path in ("epoch", "a/epoch", "a/b/epoch"))
     assert sum(ChangesFile(glob).matches(event, 0) for event in events) == matched
 

@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from hearsay.nemesis.globs import anywhere, matches
 from hearsay.system_under_test.control import Evidence, Moment
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.faults.globs import matches, name_in
+from hearsay.systems.faults.globs import name_in
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, Call
 from hearsay.systems.supervisor.filter import traps_of
 from hearsay.systems.supervisor.handler import Decision, Hold
@@ -80,7 +81,7 @@ class CrashPoints:
         A ``glob`` without a slash matches in any directory.
         """
         await self.disarm()
-        globs = (glob if "/" in glob else f"**/{glob}",) if glob else self._files
+        globs = (anywhere(glob),) if glob else self._files
         self._point = _Point(moment, count, globs, asyncio.get_running_loop().create_future())
         self._crash = in_background(self._crash_at(self._point))
 

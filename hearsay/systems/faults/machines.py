@@ -195,7 +195,7 @@ class Machines(Damaged):
     async def crash_at(self, node: NodeId, moment: Moment, count: int, files: str = "") -> None:
         if self._injects("crash"):
             await self._members[node].failpoints.impose(CrashPoint(moment, count))
-        elif node in self._serving:  # A crash must not make a start fail.
+        elif self._runs(node):
             await self._crashes[node].arm(moment, count, files)
 
     async def let_live(self, node: NodeId) -> Evidence:

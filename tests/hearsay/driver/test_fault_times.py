@@ -99,5 +99,5 @@ def test_repetition_waits_until_the_fault_before_is_undone() -> None:
 def test_busy_file_does_not_fire_a_trigger_for_quiet_ones() -> None:
     events = dict.fromkeys(range(0, 5_000, 100), Occurrence(ChangesFile, N0, "wal"))
     events[3_050] = Occurrence(ChangesFile, N0, "meta/epoch")
-    run = played([fault(1_000, 100, ChangesFile("**", ms(1_000)))], events)
+    run = played([fault(1_000, 100, ChangesFile("*", ms(1_000)))], events)
     assert run.times(Inject) == [3_050 * MS]

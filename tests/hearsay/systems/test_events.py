@@ -21,6 +21,7 @@ os.makedirs("data", exist_ok=True)
 records = open("data/sets").readlines() if os.path.exists("data/sets") else []
 with open("data/sets.new" if is_atomic else "data/sets", "w") as rewritten:
     print("rewriting", flush=True)
+    open("data/rewriting", "w").close()
     if stalls:
         signal.pause()
     rewritten.writelines(records)
@@ -70,11 +71,16 @@ def killed_twice(event: str) -> str:
 
 @pytest.mark.live
 @pytest.mark.deep
-@pytest.mark.parametrize(("is_atomic", "exit_code"), [(False, 1), (True, 0)])
+@pytest.mark.parametrize(
+    ("event", "is_atomic", "exit_code"),
+    [
+        ('event = "file", glob = "data/rewriting"', False, 1),
+        ('event = "log", pattern = "^rewriting"', True, 0),
+    ],
+)
 def test_kill_during_a_start_finds_a_rewrite_in_place(
-    tmp_path: Path, is_atomic: bool, exit_code: int
+    tmp_path: Path, event: str, is_atomic: bool, exit_code: int
 ) -> None:
-    event = 'event = "log", pattern = "^rewriting"'
     done = run(tmp_path, killed_twice(event), is_atomic=is_atomic)
     assert done.exit_code == exit_code
 

@@ -7,12 +7,13 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.checker.base import Budget
 from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
 from hearsay.histories.call import CompareAndSet, Read, Write
-from hearsay.histories.cluster.event import Invoked
+from hearsay.histories.cluster.event import FaultBegan, Invoked
 from hearsay.histories.op import Nanos
 from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.shrinking.regression import (
@@ -43,12 +44,13 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_nodes,
 )
 from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
-from hearsay.nemesis.fault import Impair, Isolate, Kill
+from hearsay.nemesis.fault import Impair, Isolate, Kill, Pause
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
-from hearsay.nemesis.target import All, Leader, Named
+from hearsay.nemesis.target import All, Leader, Named, There
+from hearsay.nemesis.trigger import Leads, Restarts
 from hearsay.runs.options import RunOptions
-from hearsay.shrinking.simpler_steps import simpler_faults
+from hearsay.shrinking.simpler_steps import simpler_faults, without_triggers
 from hearsay.system_under_test import names
 from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind, Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
@@ -106,7 +108,7 @@ def call(at_ms: int, worker: int, what: Read | Write | CompareAndSet) -> Scripte
     return ScriptedCall(at_ns=Nanos(at_ms * MS), worker=worker, call=what)
 
 
-def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate) -> Timed:
+def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> Timed:
     return Timed(at_ns=names.Nanos(at_ms * MS), duration_ns=names.Nanos(lasts_ms * MS), fault=what)
 
 
@@ -123,6 +125,22 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     regression = regression_of(best, shrinking.failure)
     assert regression.fails()
     assert not regression.accuses_correct_nodes()
+
+
+def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -> None:
+    first = fault(2_000, 1_500, Kill(Leader()))
+    triggers = Leads(), Restarts(after_ns=names.Nanos(50 * MS)), Restarts(count=9)
+    waiting = [replace(first, fault=Pause(There()), when=when) for when in triggers]
+    waiting[0] = replace(waiting[0], fault=Isolate(There()), duration_ns=names.Nanos(MS))
+    options = RunOptions(seed=1, time_s=5.0, rate_hz=5.0)
+    plan = Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=3))
+    events = simulate(with_faults(plan, (first, *waiting))).events
+    began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
+    assert began[1].nodes != began[0].nodes == began[2].nodes
+    assert "became the leader" in began[1].detail
+    _, isolation, pause = without_triggers((first, *waiting), began)
+    assert isolation.when is None
+    assert pause == fault(3_550, 1_500, Pause(Named((NodeId(began[0].nodes[0]),))))
 
 
 def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:

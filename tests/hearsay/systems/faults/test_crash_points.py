@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import CALLS, Evidence, Moment
 from hearsay.system_under_test.processes import tree
 from hearsay.systems.faults.crash_points import CrashPoints
-from hearsay.systems.faults.globs import matches
 from tests.hearsay.systems.supervisor.supervised import Supervised, supervised
 
 pytestmark = pytest.mark.live
