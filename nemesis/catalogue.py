@@ -26,6 +26,7 @@ from hearsay.nemesis.target import WORDS, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
 from hearsay.system_under_test.names import NodeId
 
+_ON_REQUEST: Final = "only on request"
 _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
     (LogsLine, ChangesFile), "simulated nodes have neither logs nor files; use 'hearsay run'"
 )
@@ -63,19 +64,30 @@ class Catalogue:
             ImpossiblePlan: There is no such kind, it needs more nodes, or the system suffers none
                 of its variants.
         """
-        known = variants_of(kind, nodes, self.kinds)
+        known = self._known(kind, nodes)
         possible = [each for each in known if not any(map(self.obstacle, faults_of([each])))]
         if not possible:
             raise ImpossiblePlan(f"{kind}: {self.why_not(kind, nodes)}")
-        if not self.tolerates_damage:
-            possible = [each for each in possible if not _damages([each])] or possible
         return [
             each for each in possible if all(map(self.is_routine, faults_of([each])))
         ] or possible
 
+    def _known(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
+        known = variants_of(kind, nodes, self.kinds)
+        return [each for each in known if self.tolerates_damage or not _damages([each])] or known
+
+    def missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
+        """Say which faults a possible ``kind`` lacks, and why: "lose-power: only on request"."""
+        drawn = faults_of(self.variants(kind, nodes))
+        found: dict[str, dict[str, None]] = defaultdict(dict)
+        for fault in faults_of(variants_of(kind, nodes, self.kinds)):
+            if fault not in drawn:
+                found[self.obstacle(fault) or _ON_REQUEST][kind_of(fault)] = None
+        return [f"{', '.join(names)}: {why}" for why, names in found.items()]
+
     def why_not(self, kind: str, nodes: Sequence[NodeId]) -> str:
         """Return why the system suffers no variant of ``kind`` in a cluster of ``nodes``."""
-        faults = faults_of(variants_of(kind, SAMPLE_NODES, self.kinds))
+        faults = faults_of(self._known(kind, SAMPLE_NODES))
         if all(obstacles := list(map(self.obstacle, faults))):
             return str(obstacles[0])
         return f"needs more than {len(nodes)} node{'s' * (len(nodes) > 1)}"
@@ -88,9 +100,9 @@ class Catalogue:
             if kind not in suffered:
                 found[self.why_not(kind, nodes)].append(kind)
             elif kind != DAMAGE:
-                found["only on request"].append(kind)
+                found[_ON_REQUEST].append(kind)
             elif not self.tolerates_damage:  # Otherwise its faults are drawn as those of "disk".
-                found["only on request, or with System.tolerates_damage"].append(kind)
+                found[f"{_ON_REQUEST}, or with System.tolerates_damage"].append(kind)
         return dict(found)
 
     def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Variant]]:

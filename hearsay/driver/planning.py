@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import chain, pairwise
 from typing import Final
@@ -97,14 +98,17 @@ def plan_faults(
 
 
 def left_out(options: RunOptions) -> list[str]:
-    """Return lines that say which kinds ``--faults all`` leaves out and why, if it is given."""
-    if ALL not in options.faults:
+    """Return lines that say which faults the kinds in ``--faults`` leave out, and why."""
+    if options.schedule is not None:
         return []
-    return [
-        f"--faults all leaves out {', '.join(unnamed)}: {why}"
-        for why, kinds in load_catalogue(options).left_out(node_names(options)).items()
-        if (unnamed := [kind for kind in kinds if kind not in options.faults])
-    ]
+    catalogue, nodes, lines = load_catalogue(options), node_names(options), []
+    for kind in filter(catalogue.kinds.__contains__, options.faults):
+        with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
+            lines += [f"--faults {kind} leaves out {it}" for it in catalogue.missing(kind, nodes)]
+    for why, kinds in catalogue.left_out(nodes).items() if ALL in options.faults else ():
+        if unnamed := [kind for kind in kinds if kind not in options.faults]:
+            lines.append(f"--faults all leaves out {', '.join(unnamed)}: {why}")
+    return lines
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:

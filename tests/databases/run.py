@@ -82,6 +82,7 @@ TRIALS: Final = (
     Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
+    Trial("--system etcd --faults damage --time 30"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
@@ -139,6 +140,10 @@ TRIALS: Final = (
     Trial("--system redis --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),
     Trial("--system redis --nodes 1 --workload set-full --faults power,tear,flip-bit --time 20"),
+    Trial(
+        "--system redis --nodes 1 --workload set-full --faults truncate-file --time 10",
+        "lost-element",
+    ),
     Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),

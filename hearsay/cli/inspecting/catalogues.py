@@ -14,12 +14,12 @@ from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.limits import not_one_of
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of, variants_of
+from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of
+from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, read_options
-from hearsay.system_under_test.names import NodeId
-from hearsay.systems.file import load_catalogue, with_defaults
+from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.systems.file import load_catalogue, prepare, with_defaults
 
 WIDTH: Final = 80
 
@@ -47,10 +47,13 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
 
     Raises:
         BadInput: An option is wrong, or the system suffers no kind of that name.
+        EnvironmentFailure: This machine cannot make such a run at all.
     """
     options = RunOptions(seed=0, **read_options(with_defaults(typed)))
     check_options(options)
     is_for_a_run = any(value is not None for value in typed.values())
+    if is_for_a_run:  # No fault works where no run does.
+        prepare(options, Schedule(steps=(heal_at(Nanos(0)),)))
     catalogue = load_catalogue(options)
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     kinds = _kinds(catalogue, nodes)
@@ -79,19 +82,14 @@ def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
             why = catalogue.why_not(kind, nodes)
             kinds[kind] = _Kind(kind=kind, summary=known.summary, works=False, why_not=why)
             continue
-        missing: dict[str, dict[str, None]] = defaultdict(dict)
-        drawn = faults_of(suffered[kind])
-        for fault in faults_of(variants_of(kind, nodes, catalogue.kinds)):
-            if fault not in drawn:
-                missing[catalogue.obstacle(fault) or "only on request"][kind_of(fault)] = None
         kinds[kind] = _Kind(
             kind=kind,
             summary=known.summary,
             works=True,
             in_all=kind in routine,
-            means=tuple(dict.fromkeys(map(catalogue.means, drawn))),
+            means=tuple(dict.fromkeys(map(catalogue.means, faults_of(suffered[kind])))),
             faults=tuple(variant.describe() for variant in suffered[kind]),
-            why_not="; ".join(f"without {', '.join(some)}: {why}" for why, some in missing.items()),
+            why_not="; ".join(f"without {some}" for some in catalogue.missing(kind, nodes)),
         )
     return kinds
 

@@ -290,12 +290,13 @@ def faults(
         ),
     ] = None,
     nodes: Annotated[int | None, typer.Option(help="Number of nodes, as for run.")] = None,
+    network: Annotated[str | None, typer.Option(help="proxies or hosts, as for run.")] = None,
     json: JsonOption = False,
 ) -> None:
     """List the faults that a system suffers, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
-    typed = {"system": system, "set": settings, "nodes": nodes}
+    typed = {"system": system, "set": settings, "nodes": nodes, "network": network}
     raise typer.Exit(show_faults(name, typed, as_json=json))
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from hearsay import Node, System, fault
+from hearsay.driver.planning import left_out
 from hearsay.errors import BadInput
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
@@ -17,6 +18,7 @@ from hearsay.nemesis.fault import Custom, FlipBit, Kill, kind_of
 from hearsay.nemesis.kinds import KINDS, faults_of
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
+from hearsay.runs.options import RunOptions
 from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.control import Skewable
 from hearsay.system_under_test.names import SECOND, Nanos
@@ -185,6 +187,24 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     with pytest.raises(MalformedSchedule, match="3: kind: bump-clock: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
+    assert "skew" in catalogue.left_out(THREE)["the kernel refuses (ask for a newer one)"]
+
+
+def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(abilities, "SUPERVISOR", Means("magic", lambda _: "no magic here"))
+    with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
+        faults(system(command=method), "disk")
+    (line,) = catalogue_of(system(command=method, tolerates_damage=True)).missing("disk", THREE)
+    assert line == "slow-disk, fill-disk, fail-sync, read-only-disk: no magic here"
+
+
+def test_a_run_says_what_its_kinds_leave_out() -> None:
+    options = RunOptions(seed=1, system="etcd", faults=("all", "power"))
+    lines = left_out(options)
+    assert all(line.startswith("--faults all leaves out ") for line in lines)
+    assert any("damage: only on request" in line for line in lines)
+    assert not any("power" in line for line in lines)
+    assert left_out(RunOptions(seed=1, system="etcd", faults=("kill",))) == []
 
 
 def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
