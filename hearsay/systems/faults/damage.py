@@ -173,7 +173,7 @@ class Damaged:
             self._serving.discard(node)  # Mending must not take back what a client was told.
             over = deadline_after(REFUSAL_MAX_S)
             while (problem := await self._unready(node)) is not None:
-                if over() or not self._runs(node):
+                if over() or self._refusals[node]:
                     break
                 await pause(_POLL_INTERVAL_S)
             if problem is None:
@@ -191,8 +191,7 @@ class Damaged:
     def _has_refused(self, death: Death) -> bool:
         """Return whether a node's exit is an acceptable refusal to run on a bad disk, not a crash.
 
-        A node may exit on damaged files. If it has an entry in ``self._refusals``,
-        store its exit status and last log line there.
+        If the node has an entry in ``self._refusals``, store its exit status and last line there.
         """
         if death.name not in self._refusals:
             return False

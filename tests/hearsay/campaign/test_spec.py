@@ -141,8 +141,8 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         (MATRIX.replace("simulated", "real"), "2: matrix[1].world: Invalid enum value 'real'"),
         ('[[matrix]]\nworld = "live"', "1: matrix[1].seeds: is missing"),
         (
-            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["crash"]\nsystem = "{STORE}"',
-            "4: matrix[1].faults: crash: ",
+            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["replace"]\nsystem = "{STORE}"',
+            "4: matrix[1].faults: replace: ",
         ),
         (MATRIX + 'options = ["colour=red"]', "4: matrix[1].options: "),
         (MATRIX + "at_once = 0", "4: matrix[1].at_once: 0 is not between 1 and 9"),
