@@ -57,6 +57,7 @@ nav:
       - databases/postgres.md
       - databases/postgres_failover.md
       - databases/mariadb.md
+      - databases/mongodb.md
       - databases/redis.md
       - databases/maelstrom.md
   - Hearsay as a library: library.md

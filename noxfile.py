@@ -97,7 +97,7 @@ def browser(session: nox.Session) -> None:
 
 @nox.session
 def databases(session: nox.Session) -> None:
-    """Test etcd, PostgreSQL, MariaDB and Redis, and compare the verdicts with the expected ones.
+    """Test etcd, PostgreSQL, MariaDB, MongoDB and Redis, and compare with the known verdicts.
 
     Arguments are names of systems: only these are tested.
     """

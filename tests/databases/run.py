@@ -36,7 +36,7 @@ class Trial:
         arguments: The arguments of ``hearsay run``.
         found: A text that must occur in ``verdict.json``; "" if the run must be valid.
         programs: An environment variable that names a directory to put first on ``PATH``, for
-            another version of the database.  Without that variable, the trial is skipped.
+            a database that Debian does not have.  Without that variable, the trial is skipped.
     """
 
     arguments: str
@@ -136,6 +136,16 @@ TRIALS: Final = (
         "--system mariadb --nodes 1 --workload append --faults kill,pause,skew --time 20"
         " --set isolation=serializable"
     ),
+    Trial("--system mongodb --faults partition,kill", programs="MONGODB"),
+    Trial("--system mongodb --workload set-full --faults partition,kill", programs="MONGODB"),
+    Trial(
+        "--system mongodb --workload set-full --faults partition --set w=1 --set reads=local",
+        "lost-element",
+        programs="MONGODB",
+    ),
+    Trial("--system etcd --network hosts --faults partition,kill,pause --time 15"),
+    Trial("--system postgres --network hosts --nodes 2 --faults partition,kill --time 15"),
+    Trial("--system redis --network hosts --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --faults partition", "Stale read"),
     Trial("--system redis --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),

@@ -3,7 +3,7 @@
     hearsay run --system mongodb --faults partition,kill
 
 With majority writes and linearizable reads, each document is linearizable.  To see acknowledged
-writes rolled back, use --set w=1 --workload set-full --faults partition.
+writes rolled back, use --set w=1 --set reads=local --workload set-full --faults partition.
 """
 
 from collections.abc import Sequence
@@ -106,8 +106,13 @@ class MongoDB(System):
     def setup(self, nodes: Sequence[Node]) -> None:
         members = [{"_id": n, "host": it.address_of(it.name)} for n, it in enumerate(nodes)]
         # By default, a failover takes ten seconds: longer than most faults last.
-        hasty = {"electionTimeoutMillis": 1500, "heartbeatIntervalMillis": 300}
-        ask(nodes[0], "replSetInitiate", {"_id": "hearsay", "members": members, "settings": hasty})
+        settings = {
+            "electionTimeoutMillis": 1000,
+            "heartbeatIntervalMillis": 200,
+            "catchUpTimeoutMillis": 100,
+        }
+        config = {"_id": "hearsay", "members": members, "settings": settings}
+        ask(nodes[0], "replSetInitiate", config)
 
     def leader(self, nodes: Sequence[Node]) -> Node | None:
         for node in nodes:
