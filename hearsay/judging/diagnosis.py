@@ -44,7 +44,10 @@ class Diagnosis(NamedTuple):
 
 NOTHING: Final = Diagnosis()
 
-_STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-bit"})
+_STOPS: Final = frozenset(
+    {"kill", "terminate", "lose-power", "tear-log"}
+    | {"flip-bit", "zero-block", "truncate-file", "restore-file"}
+)
 """The fault kinds that end a node's process; the node may then lose data that is not on disk."""
 
 

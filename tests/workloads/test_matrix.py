@@ -20,7 +20,7 @@ from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.judge import judge
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
-from hearsay.nemesis.kinds import KINDS
+from hearsay.nemesis.catalogue import STOCK
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -111,6 +111,7 @@ def plan_of(
     return Plan(options=run_options, schedule=schedule, world=WorldOptions(nodes=run_options.nodes))
 
 
+KINDS: Final = STOCK.routine()
 PAIRS: Final = [
     pytest.param(
         workload, kind, marks=[pytest.mark.deep] if place % len(WORKLOADS) != number else []
