@@ -50,7 +50,7 @@ class DirectEtcd(Etcd):
 
 def main(
     turns: Annotated[int, typer.Option(help="Runs of each way.")] = 3,
-    seconds: Annotated[int, typer.Option(help="The length of each run.")] = 5,
+    seconds: Annotated[int, typer.Option(help="The length of each run.")] = 4,
 ) -> None:
     """Print the medians of each way, and their ratios to those of direct connections."""
     runs = [{way: _run(WAYS[way], seconds, seed) for way in WAYS} for seed in range(turns)]

@@ -129,7 +129,7 @@ class Partitionable(Protocol):
         """Impose ``condition`` on ``links`` from now on."""
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        """Undo one ``impose`` with the same arguments. Data held back by a cut are lost for good.
+        """Undo one ``impose`` with the same arguments. A cut drops data; it does not keep them.
 
         Return what happened on the links meanwhile ("dropped 812 bytes on 4 links"), and whether
         ``condition`` affected any traffic. For example, cutting an unused link has no effect.

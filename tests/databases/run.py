@@ -48,6 +48,8 @@ _GOSSIP: Final = (
     "--set bin='python3 tests/hearsay/systems/maelstrom/gossiping.py' --workload broadcast"
 )
 _ONCE: Final = _GOSSIP.replace(".py'", ".py --once'")
+_UDP: Final = "--system tests/hearsay/systems/over_udp.py --network hosts --faults partition"
+_ETCD_ON_HOSTS: Final = "--system etcd --network hosts --time 35"
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
 _MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"
 _READ_COMMITTED_AS_SNAPSHOTS: Final = (
@@ -83,6 +85,12 @@ TRIALS: Final = (
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd --faults damage --time 30"),
+    Trial(f"{_ETCD_ON_HOSTS} --faults partition,slow,reset,latency,throttle,refuse,half-open"),
+    Trial(
+        f"{_ETCD_ON_HOSTS} --faults crowd,flapping,non-transitive,slow-partition,slow-close,lossy"
+    ),
+    Trial(f"{_UDP},lossy,refuse,throttle --time 20"),
+    Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),

@@ -67,7 +67,8 @@ class Client:
                 return Ok()
             case CompareAndSet(key, expected, value):
                 return Ok((self.ask(key, value, expected),))
-        raise NotImplementedError(call)
+            case _:
+                raise NotImplementedError(call)
 
     def ask(self, *words: object) -> Any:
         name = next(NAMES)

@@ -1,4 +1,4 @@
-"""A system that speaks UDP is told to leave the proxies, and is really partitioned on hosts."""
+"""A system that speaks UDP is told to leave the proxies."""
 
 from __future__ import annotations
 
@@ -10,14 +10,13 @@ from hearsay.exit_codes import ExitCode
 from tests.hearsay.cli.hearsay import hearsay
 from tests.hearsay.systems import over_udp
 
-pytestmark = pytest.mark.live
-
-RUN = ("run", "--system", over_udp.__file__, "--faults", "partition", "--seed", "1")
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
-@pytest.mark.deep
 def test_a_system_that_sends_datagrams_to_a_proxy_is_told_to_use_hosts(tmp_path: Path) -> None:
-    done = hearsay(*RUN, "--nodes", "2", "--time", "600", "--store", tmp_path)
+    done = hearsay(
+        "run", "--system", over_udp.__file__, "--nodes", "2", "--time", "600", "--store", tmp_path
+    )
     assert done.returncode == ExitCode.BAD_INPUT
     assert 'network = "hosts"' in done.stderr
     assert not list(tmp_path.rglob("verdict.json"))
