@@ -282,15 +282,18 @@ _CRASH: Final = (
     CrashAt(AnyNode(), Moment.ANY, 25),
 )
 _CRASH_AT_CALLS: Final = tuple(
-    FaultSeries(faults=pair, period_ns=2_400 * MS, held_ns=600 * MS)
-    for pair in (
-        # A crash before a write is the only one that loses data without a loss of power.
-        (CrashAt(Leader(), Moment.BEFORE_WRITE), CrashAt(Leader(), Moment.AFTER_SYNC)),
-        (CrashAt(Leader(), Moment.BEFORE_WRITE, 2), CrashAt(AnyNode(), Moment.BEFORE_SYNC, 2)),
-        (CrashAt(AnyNode(), Moment.BEFORE_WRITE), CrashAt(Leader(), Moment.AFTER_WRITE)),
-        (CrashAt(Leader(), Moment.BEFORE_WRITE, 3), CrashAt(AnyNode(), Moment.ANY, 4)),
-        (CrashAt(AnyNode(), Moment.BEFORE_WRITE, 2), CrashAt(Leader(), Moment.ANY, 3)),
-        (CrashAt(Leader(), Moment.BEFORE_RENAME), CrashAt(AnyNode(), Moment.AFTER_RENAME)),
+    FaultSeries(
+        # Half of them come before a write: only there does a crash lose data without a power loss.
+        faults=(CrashAt(Leader(), Moment.BEFORE_WRITE, count), second, third),
+        period_ns=2_400 * MS,
+        held_ns=600 * MS,
+    )
+    for count, second, third in (
+        (1, CrashAt(Leader(), Moment.BEFORE_RENAME), CrashAt(AnyNode(), Moment.BEFORE_WRITE, 2)),
+        (2, CrashAt(Leader(), Moment.AFTER_SYNC), CrashAt(AnyNode(), Moment.BEFORE_WRITE)),
+        (1, CrashAt(AnyNode(), Moment.ANY, 4), CrashAt(Leader(), Moment.BEFORE_WRITE, 3)),
+        (3, CrashAt(AnyNode(), Moment.BEFORE_SYNC, 2), CrashAt(Leader(), Moment.ANY, 3)),
+        (2, CrashAt(Leader(), Moment.AFTER_WRITE), CrashAt(AnyNode(), Moment.AFTER_RENAME)),
     )
 )
 _OUTAGE: Final = (Kill(All()), Terminate(All()), Pause(All()), LosePower(All()))

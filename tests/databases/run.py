@@ -100,8 +100,8 @@ TRIALS: Final = (
         "lost-element",
     ),
     Trial(
-        "--system postgres --nodes 1 --workload append --option writes-per-key=4"
-        " --faults fill-disk --time 20"
+        "--system postgres --nodes 1 --workload append"
+        " --faults fill-disk,crash,fail-sync,read-only-disk"
     ),
     Trial(
         "--system postgres --nodes 1 --workload append --faults none --time 10"

@@ -101,11 +101,11 @@ class CrashPoints:
         return did
 
     def handle(self, call: Call) -> Decision:
-        if self._point is None:
+        if (point := self._point) is None:
             return None
         names = [name for path in call.paths if (name := name_in(self._directory, path))]
         with self._lock:
-            if (point := self._point) is None or not names:
+            if point is not self._point or not names:
                 return None
             if point.seen < point.count and self._counts(point, call, names):
                 point.seen += 1

@@ -94,8 +94,11 @@ class Machines(Damaged):
         """Start the supervisor of ``node``, if a fault of the run needs one."""
         if not (handlers := self._handlers(node)):
             return None
-        fail = partial(asyncio.get_running_loop().call_soon_threadsafe, _raise)
-        self._supervisors[NodeId(node.name)] = supervisor = Supervisor(node.name, handlers, fail)
+        loop = asyncio.get_running_loop()
+        supervisor = Supervisor(
+            node.name, handlers, lambda error: loop.call_soon_threadsafe(_raise, error)
+        )
+        self._supervisors[NodeId(node.name)] = supervisor
         return supervisor
 
     # --- clocks ----------------------------------------------------------------

@@ -16,8 +16,6 @@ from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.numbers import ARCHITECTURES
 from hearsay.systems.supervisor.supervisor import Supervisor
 
-SUPERVISOR: Final = Means("a supervisor of system calls", lambda _: obstacle())
-
 _TRIAL_MAX_S: Final = 30.0
 _PROGRAM: Final = """
 import os, sys
@@ -57,6 +55,9 @@ def obstacle() -> str | None:
     """Return why system calls cannot be supervised here, with the remedy; ``None`` if they can."""
     why = _try()
     return why and f"this machine allows no supervisor of system calls: {why}"
+
+
+SUPERVISOR: Final = Means("a supervisor of system calls", lambda _: obstacle())
 
 
 def _try() -> str | None:

@@ -39,7 +39,8 @@ async def suffering(directory: Path, fault: Fault) -> AsyncIterator[SystemRunner
     require_supervisor()
     blamed: list[object] = []
     async with SystemRunner(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
-        system.on_death = system.on_alarm = lambda *why: blamed.append(why)
+        system.on_death = lambda *why: blamed.append(why)
+        system.on_alarm = lambda *why: blamed.append(why)
         assert await ask(system, Add("k1", 1)) == Ok()
         yield system
         await system.settle(0)

@@ -115,7 +115,7 @@ def test_no_thread_or_descriptor_is_left(tmp_path: Path) -> None:
 
 def compiled(directory: Path, source: str, *flags: str) -> Path:
     program = directory / "program"
-    command = ("cc", "-x", "c", "-", "-static", *flags, "-o", program)
+    command = ("cc", "-x", "c", "-", "-static", *flags, "-o", str(program))
     if not shutil.which("cc") or subprocess.run(command, input=source.encode()).returncode:  # noqa: PLW1510
         pytest.skip("no C compiler builds static programs here")
     return program
