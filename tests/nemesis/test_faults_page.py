@@ -36,13 +36,14 @@ def test_every_kind_stands_on_the_page(golden: GoldenFiles) -> None:
 
 
 def test_the_schedule_on_the_page_is_one() -> None:
-    links, example, events = re.findall(
+    links, crash, example, events = re.findall(
         r"```toml\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL
     )
     described = read(example, NODES).describe().splitlines()
     assert len(described) == 7
     assert described[1].endswith("isolate the leader")
     assert "when n0 changes version-2/" in read(events, NODES, Catalogue(unseen={})).describe()
+    assert "'before-write' of *.wal (occurrence 10)" in read(crash, NODES, Catalogue()).describe()
     met, slowed, _ = read(links, NODES).describe().splitlines()
     assert met.endswith(
         "on the links of the leader: 50% of PullEntriesRPC calls are executed, but not answered"

@@ -15,7 +15,7 @@ from hearsay.system_under_test.control import Evidence, Moment
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.faults.globs import name_in
-from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, Call
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import traps_of
 from hearsay.systems.supervisor.handler import Decision, Hold
 from hearsay.wall_clock import deadline_after, pause
@@ -100,7 +100,7 @@ class CrashPoints:
         did, self._did = self._did, Evidence()
         return did
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         if (point := self._point) is None:
             return None
         names = [name for path in call.paths if (name := name_in(self._directory, path))]
@@ -118,7 +118,7 @@ class CrashPoints:
             return Hold(math.inf) if is_due else None
 
     @staticmethod
-    def _counts(point: _Point, call: Call, names: Sequence[str]) -> bool:
+    def _counts(point: _Point, call: SystemCall, names: Sequence[str]) -> bool:
         return (
             call.name in _CALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)

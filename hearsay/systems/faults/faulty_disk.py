@@ -15,7 +15,7 @@ from typing import Final, assert_never
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.systems.faults.globs import name_in
-from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, Call
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Hold
 
@@ -85,7 +85,7 @@ class FaultyDisk:
         first = f", first {lifted.first}" if lifted.calls else ""
         return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         if not self._active:
             return None
         with self._lock:
@@ -104,7 +104,7 @@ class FaultyDisk:
                     _count(each, f"{call.name} of {name}")
             return Hold(latency_ns / 1e9) if latency_ns else None
 
-    def _file(self, call: Call) -> str | None:
+    def _file(self, call: SystemCall) -> str | None:
         """Return the name of the file or directory on this disk that ``call`` is about, if any."""
         if call.name == "sync":
             return "all files"
@@ -117,7 +117,7 @@ def _count(active: _Active, call: str) -> None:
     active.first = active.first or call
 
 
-def _error(active: _Active, call: Call) -> int:
+def _error(active: _Active, call: SystemCall) -> int:
     """Return the errno with which a condition makes ``call`` fail, or 0."""
     match active.condition:
         case Full():
@@ -132,7 +132,7 @@ def _error(active: _Active, call: Call) -> int:
             assert_never(active.condition)
 
 
-def _needs_room(call: Call) -> bool:
+def _needs_room(call: SystemCall) -> bool:
     """Return whether a call makes its file longer, or fills a part of it that has only zeros.
 
     So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
@@ -154,7 +154,7 @@ def _needs_room(call: Call) -> bool:
         os.close(file)
 
 
-def _span(call: Call, size: int) -> tuple[int, int]:
+def _span(call: SystemCall, size: int) -> tuple[int, int]:
     """Return the offset and the length of what a call writes, to a file of ``size`` bytes."""
     _, second, third, fourth, fifth, _ = (ctypes.c_long(each).value for each in call.arguments)
     if call.name == "fallocate":

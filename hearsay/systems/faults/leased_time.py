@@ -41,7 +41,7 @@ from hearsay.systems.faults.vdso import (
     plan_patch,
 )
 from hearsay.systems.supervisor import trial
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.handler import Answer
 from hearsay.wall_clock import monotonic_ns, origin_ns
@@ -70,7 +70,7 @@ class LeasedTime:
         with self._lock:
             yield max(monotonic_ns(), self._lease.until)
 
-    def handle(self, call: Call) -> Answer | None:
+    def handle(self, call: SystemCall) -> Answer | None:
         request, address, clock = call.arguments[:3]
         if request == _ARCH_SET_FS:
             _apply(self._patch, call)
@@ -135,7 +135,7 @@ def _shown(lease: Lease, now: int) -> int:
     return now + lease.error - (lease.since - now) * lease.ppm // PPM
 
 
-def _apply(patch: Patch, call: Call) -> None:
+def _apply(patch: Patch, call: SystemCall) -> None:
     """Put the stub into the calling process, unless it has one or libfaketime serves it."""
     maps = call.describe("maps")
     edits = (patch.stub, *patch.jumps)

@@ -41,7 +41,7 @@ _PATH_MAX: Final = 4096
 _Found = TypeVar("_Found")
 
 
-class Call:
+class SystemCall:
     """A system call that waits for the supervisor's decision.
 
     Attributes:

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 
 
@@ -39,7 +39,7 @@ class Handler(Protocol):
     def traps(self) -> Collection[Trap]:
         """The calls that it is shown. They are read once, before the node's first start."""
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         """Decide, in the supervisor's thread; all trapped calls of the node wait meanwhile.
 
         An ``OSError`` is ignored if the caller was killed meanwhile. Any other exception ends the

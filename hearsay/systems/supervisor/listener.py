@@ -10,7 +10,7 @@ import struct
 from typing import Final
 
 from hearsay.system_under_test.processes.errors import OutOfControl
-from hearsay.systems.supervisor.call import Call, quick_libc
+from hearsay.systems.supervisor.call import SystemCall, quick_libc
 from hearsay.systems.supervisor.handler import Answer
 from hearsay.systems.supervisor.numbers import native
 
@@ -24,7 +24,7 @@ FOREIGN: Final = "foreign"
 """The name of every call of a 32-bit program."""
 
 
-class Listener:
+class SeccompListener:
     """The supervisor's end of a filter. A *cookie* identifies a call until it is answered."""
 
     def __init__(self, descriptor: int, *, is_killable: bool) -> None:
@@ -36,7 +36,7 @@ class Listener:
         # Since Linux 6.6, the processor can go straight from the caller to us and back.
         quick_libc().ioctl(descriptor, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
 
-    def receive(self) -> tuple[int, Call] | None:
+    def receive(self) -> tuple[int, SystemCall] | None:
         """Return a call with its cookie, or ``None`` if it was interrupted meanwhile.
 
         The descriptor must have been found readable, or this blocks all threads.
@@ -47,13 +47,13 @@ class Listener:
         fields = _NOTIFICATION.unpack(notification)
         cookie, thread, number, audit = fields[:4]
         name = self._names.get(number, FOREIGN) if audit == self._audit else FOREIGN
-        return cookie, Call(name, thread, fields[4:])
+        return cookie, SystemCall(name, thread, fields[4:])
 
     def waits(self, cookie: int) -> bool:
         """Return whether the call still waits for its answer."""
         return self._control(_IS_VALID, struct.pack("=Q", cookie))
 
-    def answer(self, cookie: int, call: Call, answer: Answer | None) -> None:
+    def answer(self, cookie: int, call: SystemCall, answer: Answer | None) -> None:
         """End the wait of a call; without an ``answer``, the kernel makes it."""
         if call.stops and self._is_killable and self.waits(cookie):
             self._stop(call.thread)  # The signal is taken on the way back from the call.

@@ -12,11 +12,11 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from hearsay.system_under_test.processes.errors import OutOfControl
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap, compile_filter
 from hearsay.systems.supervisor.hand_over import KILLABLE
 from hearsay.systems.supervisor.handler import Answer, Handler, Hold
-from hearsay.systems.supervisor.listener import FOREIGN, Listener
+from hearsay.systems.supervisor.listener import FOREIGN, SeccompListener
 from hearsay.systems.supervisor.numbers import native
 from hearsay.wall_clock import RunClock
 
@@ -29,9 +29,9 @@ class _Held(NamedTuple):
     """A call that goes on to handler no. ``turn`` when the supervisor's clock shows ``due`` ns."""
 
     due: float
-    listener: Listener
+    listener: SeccompListener
     cookie: int
-    call: Call
+    call: SystemCall
     turn: int
 
 
@@ -64,7 +64,7 @@ class Supervisor:
                 self._chains.setdefault(name, []).append((handler, named))
         self.filter: Final = compile_filter((trap for _, its in traps for trap in its), native())
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self._listeners: dict[int, Listener] = {}
+        self._listeners: dict[int, SeccompListener] = {}
         self._held: list[_Held] = []
         self._poll = select.poll()
         self._poll.register(self._inbox, select.POLLIN)
@@ -121,7 +121,7 @@ class Supervisor:
         message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX, 1)
         if descriptors:
             os.set_inheritable(descriptors[0], False)
-            self._listeners[descriptors[0]] = Listener(
+            self._listeners[descriptors[0]] = SeccompListener(
                 descriptors[0], is_killable=message == KILLABLE
             )
             self._poll.register(descriptors[0], select.POLLIN)
@@ -139,7 +139,7 @@ class Supervisor:
             if listener.waits(cookie):
                 self._decide(listener, cookie, call, turn)
 
-    def _decide(self, listener: Listener, cookie: int, call: Call, first: int) -> None:
+    def _decide(self, listener: SeccompListener, cookie: int, call: SystemCall, first: int) -> None:
         """Show a call to its handlers, from no. ``first`` on, until one answers or holds it."""
         answer: Answer | None = None
         chain = () if self._has_failed else self._chains.get(call.name, ())

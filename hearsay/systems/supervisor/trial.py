@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.systems.means import Means
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.numbers import ARCHITECTURES
 from hearsay.systems.supervisor.supervisor import Supervisor
@@ -46,7 +46,7 @@ class _Reader:
 
     traps = (Trap("truncate"),)
 
-    def handle(self, call: Call) -> None:
+    def handle(self, call: SystemCall) -> None:
         _ = call.paths
 
 

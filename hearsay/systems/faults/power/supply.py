@@ -18,8 +18,8 @@ from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.power.inodes import Inode, inode_of
 from hearsay.systems.faults.power.page_cache import PageCache
 from hearsay.systems.interface.system import System
-from hearsay.systems.supervisor.call import RENAMES, SYNCS, Call
-from hearsay.systems.supervisor.filter import Trap
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, SystemCall
+from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler, Hold
 from hearsay.wall_clock import monotonic_seconds
 
@@ -31,13 +31,9 @@ ever catch a program that answers before its sync is through.
 """
 
 _WRITES: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
-_MS_SYNC: Final = 4
 _RWF_SYNCS: Final = 2 | 4
 """``RWF_DSYNC`` and ``RWF_SYNC``."""
-_SYNC_TRAPS: Final = (
-    *(Trap(name) for name in SYNCS if name != "msync"),
-    Trap("msync", 2, _MS_SYNC),
-)
+_SYNC_TRAPS: Final = traps_of(SYNCS)
 _LINKS: Final = ("link", "linkat")
 _QUEUES: Final = ("io_uring_setup", "io_setup")
 """Syncs that are queued in these ways cannot be seen. Programs do without them on older kernels."""
@@ -101,7 +97,7 @@ class PowerSupply:
         with self._lock:
             self._cache.close()
 
-    def holds(self, call: Call) -> bool:
+    def holds(self, call: SystemCall) -> bool:
         """Return whether a sync must not return.
 
         One more is let through to a file whose copy is behind: it makes the copy exact.
@@ -114,7 +110,7 @@ class PowerSupply:
             except PermissionError:
                 return True
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         if call.name in _QUEUES:
             return Answer(errno.ENOSYS)
         with self._lock:
@@ -125,7 +121,7 @@ class PowerSupply:
                 self._is_blind = True
         return None
 
-    def _note(self, call: Call) -> None:
+    def _note(self, call: SystemCall) -> None:
         cache = self._cache
         if call.name in ("sync", "syncfs"):
             cache.sync(cache.watched, at_any_cost=self._is_failing)
@@ -151,7 +147,7 @@ class PowerSupply:
                 writes_through=bool(flags & os.O_DSYNC),  # O_SYNC includes this bit.
             )
 
-    def _synced_by(self, call: Call) -> Collection[Inode]:
+    def _synced_by(self, call: SystemCall) -> Collection[Inode]:
         if call.name in ("sync", "syncfs"):
             return self._cache.watched
         if call.name == "msync":
@@ -170,11 +166,11 @@ class _Gate:
     def __init__(self, supply: PowerSupply) -> None:
         self._supply = supply
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         return Hold(math.inf) if self._supply.holds(call) else None
 
 
-def _open_flags(call: Call) -> int:
+def _open_flags(call: SystemCall) -> int:
     match call.name:
         case "open":
             return call.arguments[1]
@@ -188,7 +184,7 @@ def _open_flags(call: Call) -> int:
             return os.O_TRUNC
 
 
-def _mapped_inode_numbers(call: Call) -> Collection[int]:
+def _mapped_inode_numbers(call: SystemCall) -> Collection[int]:
     """Return what ``msync`` syncs. A mapping's path may be gone, and its device is not stat's."""
     start, length = call.arguments[:2]
     found = set()

@@ -12,7 +12,7 @@ from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.system_under_test.names import Nanos
 from hearsay.systems.faults.faulty_disk import FaultyDisk
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.handler import Hold
 from tests.hearsay.systems.supervisor.supervised import supervised
 
@@ -87,7 +87,7 @@ def test_a_condition_disturbs_its_calls_and_no_others(
 
 
 def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
-    disk, sync = FaultyDisk(tmp_path, [SLOW]), Call("sync", os.getpid(), (0,) * 6)
+    disk, sync = FaultyDisk(tmp_path, [SLOW]), SystemCall("sync", os.getpid(), (0,) * 6)
     disk.impose(SLOW)
     assert disk.lift(SLOW) == Evidence("syncs that were held: 0", effect=False)
     disk.impose(SLOW)

@@ -16,7 +16,7 @@ import pytest
 
 from hearsay.system_under_test.processes import tree
 from hearsay.systems.supervisor import trial
-from hearsay.systems.supervisor.call import RENAMES, SYNCS, Call
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Hold
 from tests.hearsay.systems.supervisor.supervised import supervised
@@ -36,7 +36,7 @@ class Scripted:
         self.decide = decide
         self.seen: Queue[tuple[str, ...]] = Queue()
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         self.seen.put(call.paths)
         return self.decide()
 
