@@ -1,0 +1,122 @@
+"""Run small programs in a directory whose power can be cut."""
+
+from __future__ import annotations
+
+import os
+import random
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from hearsay.system_under_test.control import Evidence, Tearing
+from hearsay.systems.faults.power.supply import PowerSupply
+from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.filter import Trap
+from hearsay.systems.supervisor.hand_over import submit
+from hearsay.systems.supervisor.handler import Answer, Decision, Handler
+from hearsay.systems.supervisor.supervisor import Supervisor
+from tests.hearsay.systems.sets_on_disk import system as any_system
+from tests.processes import TIMEOUT_S
+
+_PRELUDE = """
+import os
+from os import *
+def new(name, data=b'', flags=0, mode=0o644):
+    f = open(name, O_RDWR | O_CREAT | flags, mode)
+    write(f, data)
+    return f
+def synced(name, data, mode=0o644):
+    f = new(name, data, mode=mode)
+    fsync(f)
+    return f
+def sync_name(name):
+    fsync(open(name, O_RDONLY))
+def libc():
+    import ctypes
+    return ctypes.CDLL(None, use_errno=True)
+"""
+
+
+class Answering:
+    """Answers some calls in place of the kernel."""
+
+    def __init__(self, answer: Answer, *names: str) -> None:
+        self.traps, self._answer = tuple(map(Trap, names)), answer
+
+    def handle(self, call: Call) -> Decision:
+        del call
+        return self._answer
+
+
+class Machine:
+    def __init__(self, directory: Path, supply: PowerSupply, supervisor: Supervisor) -> None:
+        self.directory, self.supply, self._supervisor = directory, supply, supervisor
+
+    @property
+    def holds_a_call(self) -> bool:
+        return bool(self._supervisor._held)
+
+    @contextmanager
+    def running(self, *command: str) -> Iterator[subprocess.Popen[bytes]]:
+        """Begin one life of the node; kill it at the end."""
+        self.supply.wake()
+        channel = self._supervisor.channel
+        try:
+            process = subprocess.Popen(
+                command,
+                cwd=self.directory,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                pass_fds=[channel],
+                preexec_fn=partial(submit, channel, self._supervisor.filter),  # noqa: PLW1509
+            )
+        except subprocess.SubprocessError:
+            pytest.skip("this kernel does not let us supervise system calls")
+        with process:
+            try:
+                yield process
+            finally:
+                process.kill()
+        self.supply.rest()
+
+    def execute(self, *command: str) -> None:
+        with self.running(*command) as process:
+            assert process.wait(TIMEOUT_S) == 0
+
+    def run(self, program: str) -> None:
+        self.execute(*python(program))
+
+    def cut(self, torn: Tearing = False, seed: int = 1) -> Evidence:
+        return self.supply.cut(torn, random.Random(seed))
+
+    def files(self) -> dict[str, bytes]:
+        paths = (path for path in self.directory.rglob("*") if path.is_file())
+        return {os.path.relpath(path, self.directory): path.read_bytes() for path in paths}
+
+
+def python(program: str) -> tuple[str, ...]:
+    return sys.executable, "-ISBc", _PRELUDE + program
+
+
+@contextmanager
+def machine_in(parent: Path, *before: Handler, **attributes: object) -> Iterator[Machine]:
+    """Yield the node n0 of a system with these ``attributes``; it has a file "old" already."""
+    directory = parent / "n0"
+    directory.mkdir()
+    (directory / "old").write_bytes(b"old")
+    system = type("Store", (type(any_system),), {"files": ("**/*",), **attributes})()
+    failures: list[Exception] = []
+    supply = PowerSupply(directory, system)
+    lazy = Answering(Answer(), "sync", "syncfs")  # The kernel would write out all of our cache.
+    supervisor = Supervisor("n0", (*before, *supply.handlers, lazy), failures.append)
+    try:
+        yield Machine(directory, supply, supervisor)
+    finally:
+        supervisor.close()
+        supply.close()
+    assert not failures
