@@ -55,7 +55,7 @@ NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
 DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
 """Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev", "libfaketime")
-"""Debian packages that the tests need, mostly for disk and clock faults in users' systems."""
+"""Debian packages that the tests need, for the small programs that suffer faults in them."""
 TYPED = ("hearsay", "benchmarks", "examples")
 
 

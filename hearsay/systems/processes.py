@@ -158,6 +158,7 @@ class SystemRunner(Linked, Machines, Operator):
             await all_of(self._await(node, self._unready, READY_MAX_S) for node in self.nodes)
             self._is_set_up = True
             await self.guarded.setup(self._direct)
+            await self._keep_setup()
             for files in self._files.values():
                 files.begin()
             self._watch(self._look_at_logs)

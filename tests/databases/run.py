@@ -52,6 +52,7 @@ _UDP: Final = "--system tests/hearsay/systems/over_udp.py --network hosts --faul
 _ETCD_ON_HOSTS: Final = "--system etcd --network hosts --time 35"
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
 _MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"
+_POWER: Final = "--workload set-full --faults power --time 22"
 _READ_COMMITTED_AS_SNAPSHOTS: Final = (
     "--set isolation=read-committed --consistency-model snapshot-isolation"
 )
@@ -91,6 +92,12 @@ TRIALS: Final = (
     ),
     Trial(f"{_UDP},lossy,refuse,throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
+    Trial(f"--system etcd {_POWER}"),
+    Trial(f"--system etcd {_POWER} --set fsync=off", "lost-element"),
+    Trial(f"--system postgres {_POWER}"),
+    Trial(f"--system postgres {_POWER} --set fsync=off", "lost-element"),
+    Trial(f"--system postgres {_POWER} --set synchronous_commit=off", "lost-element"),
+    Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),

@@ -30,7 +30,7 @@ from hearsay.systems.faults.clocks import NodeClock
 from hearsay.systems.faults.crash_points import CrashPoints
 from hearsay.systems.faults.damage import STEADY_S, Damaged
 from hearsay.systems.faults.faulty_disk import FaultyDisk
-from hearsay.systems.faults.power.supply import FAILING_S, PowerSupply
+from hearsay.systems.faults.power.supply import PowerSupply, fail_together
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Damage, overrides
@@ -178,9 +178,7 @@ class Machines(Damaged):
             did = await asyncio.gather(*(self._ask_to_lose_power(node, torn) for node in nodes))
             return together(did)
         supplies = [self._supplies[node] for node in nodes]
-        for supply in supplies:
-            supply.fail()
-        await pause(FAILING_S)
+        await fail_together(supplies)
         await all_of(map(self.kill, nodes))
         return together(
             [await asyncio.to_thread(supply.cut, torn, self._damage_rng) for supply in supplies]
@@ -190,6 +188,11 @@ class Machines(Damaged):
         did = await self._members[node].failpoints.impose(PowerLoss(bool(torn)))
         await self.kill(node)
         return Evidence(did.words, effect=did.effect is not False)
+
+    async def _keep_setup(self) -> None:
+        """Make durable what ``System.setup`` has stored: without tables, nothing can be read."""
+        for supply in self._supplies.values() if overrides(self.guarded.system, "setup") else ():
+            await asyncio.to_thread(supply.write_back)
 
     async def _catch_up_with_syncs(self) -> None:
         for supply in self._supplies.values():

@@ -135,7 +135,7 @@ class System(abc.ABC):
             blocks all the same stops the proxies, too.
         failpoints: The faults that your nodes inject into themselves, through ``impose`` and
             ``lift``: any of "clock", "disk" (full, slow, read-only, a failing sync), "power" and
-            "crash".  They replace Hearsay's own means, which rely on LD_PRELOAD and cover less.
+            "crash".  They replace Hearsay's own means, which work from outside.
             ``hearsay.failpoints`` has the faults of each group.
         interleaves_transactions: False if transactions are executed one at a time.  Otherwise
             clients send them in bursts, to make them conflict.

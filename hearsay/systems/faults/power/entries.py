@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
@@ -72,8 +72,8 @@ class DurableEntries:
                 os.close(self._pins.pop(inode))
                 self._durable.pop(inode, None)
 
-    def roll_back(self, spared: Collection[Path]) -> tuple[list[Path], dict[Inode, Inode]]:
-        """Undo all creations, renames and deletions that were not synced, except of ``spared``.
+    def roll_back(self, is_chosen: Callable[[Path], bool]) -> tuple[list[Path], dict[Inode, Inode]]:
+        """Undo all creations, renames and deletions that were not synced; remove only chosen files.
 
         Returns:
             The paths that changed; and for each file that was made anew, the one that it replaces.
@@ -81,9 +81,10 @@ class DurableEntries:
         wanted = dict(self._tree(self._root, self._pin(self._root), ()))
         undone, present, originals = set(), {}, {}
         for path, status in reversed(inodes.walk(self._root).items()):
-            if self._stays(status, wanted.get(path)) or path in spared:
+            is_file = not stat.S_ISDIR(status.st_mode)
+            if self._stays(status, wanted.get(path)) or (is_file and not is_chosen(path)):
                 present[inode_of(status)] = path
-            elif not stat.S_ISDIR(status.st_mode):
+            elif is_file:
                 path.unlink()
                 undone.add(path)
             elif not any(path.iterdir()):

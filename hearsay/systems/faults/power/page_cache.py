@@ -15,7 +15,7 @@ import random
 import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -37,7 +37,7 @@ class PageCache:
     def __init__(
         self,
         directory: Path,
-        chosen: Callable[[], Collection[Path]],
+        is_chosen: Callable[[Path], bool],
         clock: Callable[[], float],
         *,
         loses_entries: bool,
@@ -46,12 +46,12 @@ class PageCache:
 
         Args:
             directory: Absolute and resolved. The copies are kept in its parent.
-            chosen: Returns the paths of the files that a power loss may hit.
+            is_chosen: Returns whether a power loss may hit a file.
             clock: Returns seconds.
             loses_entries: Whether creations, renames and deletions need a sync of their directory.
         """
         self._directory = directory
-        self._chosen = chosen
+        self._is_chosen = is_chosen
         self._clock = clock
         self._entries = DurableEntries(directory) if loses_entries else None
         self._copies: dict[Inode, DurableCopy] = {}
@@ -134,9 +134,9 @@ class PageCache:
     def is_behind(self, inode: Inode) -> bool:
         return inode in self._copies and self._copies[inode].is_behind
 
-    def catch_up(self) -> None:
+    def catch_up(self, *, at_any_cost: bool = False) -> None:
         """Make the copies that were put off, and drop those of deleted files; call this often."""
-        self.sync(filter(self.is_behind, self.watched), at_any_cost=False)
+        self.sync(filter(self.is_behind, self.watched), at_any_cost=at_any_cost)
         if self._at_rest is not None:
             return
         if self._entries is not None:
@@ -152,8 +152,7 @@ class PageCache:
         undone: Sequence[Path] = ()
         originals: Mapping[Inode, Inode] = {}
         if self._entries is not None:
-            files = {path for path in walk(self._directory) if not path.is_dir()}
-            undone, originals = self._entries.roll_back(spared=files.difference(self._chosen()))
+            undone, originals = self._entries.roll_back(self._is_chosen)
         losses: dict[Path, Loss | None] = {}
         left_alone = defaultdict(list)
         for path, found, is_shared in self._files():
@@ -209,13 +208,13 @@ class PageCache:
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
         """Yield each chosen file once, and whether it has a name elsewhere, too."""
-        chosen, found, names = self._chosen(), walk(self._directory), defaultdict(list)
+        found, names = walk(self._directory), defaultdict(list)
         for path in sorted(found):
             if stat.S_ISREG(found[path].st_mode):
                 names[inode_of(found[path])].append(path)
         for inode, paths in names.items():
-            for path in [path for path in paths if path in chosen][:1]:
-                yield path, inode, found[path].st_nlink > len(paths)
+            if chosen := list(filter(self._is_chosen, paths)):
+                yield chosen[0], inode, found[chosen[0]].st_nlink > len(paths)
 
     def _why_left_alone(self, inode: Inode, *, is_shared: bool) -> str | None:
         if inode not in self._copies:
@@ -255,6 +254,7 @@ class PageCache:
 
 def _status(path: Path) -> os.stat_result | None:
     """Return ``None`` if there is no such file, or none that the node could open."""
-    with suppress(OSError):
+    try:
         return path.lstat()
-    return None
+    except OSError:
+        return None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import math
 import os
@@ -9,21 +10,21 @@ import random
 import stat
 import sys
 import threading
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.control import Evidence, Tearing
-from hearsay.systems.faults.named_files import OUTPUT
+from hearsay.systems.faults.globs import matches, name_in
 from hearsay.systems.faults.power.inodes import Inode, inode_of
 from hearsay.systems.faults.power.page_cache import PageCache
 from hearsay.systems.interface.system import System
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler, Hold
-from hearsay.wall_clock import monotonic_seconds
+from hearsay.wall_clock import monotonic_seconds, pause
 
-FAILING_S: Final = 0.1
+_FAILING_S: Final = 0.1
 """For how long the nodes live on while no sync returns, as if the disk went first.
 
 A sync takes so little time that a kill alone would seldom find anything unsynced, and would hardly
@@ -37,6 +38,16 @@ _SYNC_TRAPS: Final = traps_of(SYNCS)
 _LINKS: Final = ("link", "linkat")
 _QUEUES: Final = ("io_uring_setup", "io_setup")
 """Syncs that are queued in these ways cannot be seen. Programs do without them on older kernels."""
+
+
+async def fail_together(supplies: Sequence[PowerSupply]) -> None:
+    """Stop the syncs of several nodes at once; return when it is time to kill those nodes."""
+    are_behind = [supply.fail() for supply in supplies]
+    if any(are_behind):
+        await pause(_FAILING_S)  # A copy is most exact if it is made at a sync.
+        for supply in supplies:
+            await asyncio.to_thread(supply.catch_up)
+    await pause(_FAILING_S)
 
 
 class PowerSupply:
@@ -53,7 +64,7 @@ class PowerSupply:
         self._directory = directory = directory.resolve()
         self._patterns = tuple(system.files)
         self._cache = PageCache(
-            directory, self._chosen, monotonic_seconds, loses_entries=system.syncs_directories
+            directory, self._is_chosen, monotonic_seconds, loses_entries=system.syncs_directories
         )
         self._lock = threading.Lock()
         self._is_failing = False
@@ -75,13 +86,22 @@ class PowerSupply:
         with self._lock:
             self._cache.rest()
 
-    def catch_up(self) -> None:
+    def write_back(self) -> None:
+        """Count the present contents of all files as durable, as if a long time had passed."""
         with self._lock:
-            self._cache.catch_up()
+            self._cache.find_created()
+            self._cache.sync(self._cache.watched, at_any_cost=True)
 
-    def fail(self) -> None:
-        """Let no sync return until the node's next start."""
-        self._is_failing = True
+    def catch_up(self) -> None:
+        """Make the copies that were put off; call this often."""
+        with self._lock:
+            self._cache.catch_up(at_any_cost=self._is_failing)
+
+    def fail(self) -> bool:
+        """Let no sync return until the node's next start; return whether a copy is behind."""
+        with self._lock:
+            self._is_failing = True
+            return any(map(self._cache.is_behind, self._cache.watched))
 
     def cut(self, torn: Tearing, rng: random.Random) -> Evidence:
         """Discard what the dead node had not synced."""
@@ -155,9 +175,9 @@ class PowerSupply:
             return [inode for inode in self._cache.watched if inode[1] in mapped]
         return [] if (status := call.status()) is None else [inode_of(status)]
 
-    def _chosen(self) -> Collection[Path]:
-        matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
-        return matching - {self._directory / OUTPUT}
+    def _is_chosen(self, path: Path) -> bool:
+        name = name_in(self._directory, str(path))
+        return name is not None and any(matches(name, glob) for glob in self._patterns)
 
 
 class _Gate:
@@ -176,7 +196,7 @@ def _open_flags(call: SystemCall) -> int:
             return call.arguments[1]
         case "openat":
             return call.arguments[2]
-        case "openat2":
+        case "openat2" if call.arguments[2]:
             return int.from_bytes(call.read(call.arguments[2], 8), sys.byteorder)
         case "creat":
             return os.O_WRONLY | os.O_CREAT

@@ -21,9 +21,7 @@ class Log:
         directory.mkdir()
         self.now, self.path = 0.0, directory / "log"
         self.path.touch()
-        self.cache = PageCache(
-            directory, lambda: [self.path], lambda: self.now, loses_entries=False
-        )
+        self.cache = PageCache(directory, lambda _: True, lambda: self.now, loses_entries=False)
         self.cache.wake()
 
     def open(self) -> None:
@@ -66,7 +64,7 @@ def test_a_copy_catches_up_later(log: Log) -> None:
 
 def test_a_copy_catches_up_when_the_power_fails(log: Log) -> None:
     log.fall_behind()
-    log.cache.sync(log.cache.watched, at_any_cost=True)
+    log.cache.catch_up(at_any_cost=True)
     log.write_and_lose()
     assert log.path.read_bytes() == b"synced"
 

@@ -78,7 +78,8 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         {"a": b"AA"},
     ),
     "queues of calls are refused": (
-        "import ctypes as c, errno; libc().syscall(425, 0, 0); assert c.get_errno() == errno.ENOSYS",
+        "import ctypes, errno; libc().syscall(425, 0, 0)\n"
+        "assert ctypes.get_errno() == errno.ENOSYS",
         {},
     ),
     "calls that fail": (
