@@ -14,8 +14,9 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 
+from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import Evidence, Tearing
-from hearsay.systems.faults.globs import matches, name_in
+from hearsay.systems.faults.globs import name_in
 from hearsay.systems.faults.power.inodes import Inode, inode_of
 from hearsay.systems.faults.power.page_cache import PageCache
 from hearsay.systems.interface.system import System
