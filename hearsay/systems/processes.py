@@ -639,6 +639,8 @@ class SystemRunner(Linked, Machines, Operator):
 
     def _died(self, death: Death) -> None:
         self._serving.discard(death.name)
+        if (supply := self._supplies.get(NodeId(death.name))) is not None:
+            supply.rest()  # Its damaged files may be mended at once.
         require_launched(death.name, death.last_log_lines)
         if self._has_refused(death) or self._has_departed(death.name):
             return
