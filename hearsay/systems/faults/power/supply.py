@@ -139,7 +139,8 @@ class PowerSupply:
             try:
                 self._note(call)
             except PermissionError:
-                self._is_blind = True
+                # A caller that was killed meanwhile has no memory, and forbids looking, too.
+                self._is_blind |= "VmSize" in call.describe("status")
         return None
 
     def _note(self, call: SystemCall) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.control import Evidence
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.handler import Answer
 from tests.hearsay.systems.faults.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
@@ -221,6 +222,19 @@ def test_a_sync_that_fails_makes_nothing_durable(tmp_path: Path) -> None:
         machine.run("assert libc().fdatasync(new('a', b'x')) == -1")
         machine.cut()
         assert machine.files()["a"] == b""
+
+
+def test_nothing_is_lost_if_a_process_hides_its_syncs(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def forbid(_: SystemCall) -> None:
+        raise PermissionError
+
+    monkeypatch.setattr(SystemCall, "status", forbid)
+    machine.run("synced('a', b'A')")
+    did = machine.cut()
+    assert (did.effect, machine.files()["a"]) == (False, b"A")
+    assert "does not let Hearsay see" in did.words
 
 
 def test_nothing_is_left_behind(tmp_path: Path) -> None:
