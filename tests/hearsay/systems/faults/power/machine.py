@@ -15,7 +15,7 @@ import pytest
 
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.systems.faults.power.supply import PowerSupply
-from hearsay.systems.supervisor.call import Call
+from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.hand_over import submit
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler
@@ -48,7 +48,7 @@ class Answering:
     def __init__(self, answer: Answer, *names: str) -> None:
         self.traps, self._answer = tuple(map(Trap, names)), answer
 
-    def handle(self, call: Call) -> Decision:
+    def handle(self, call: SystemCall) -> Decision:
         del call
         return self._answer
 
