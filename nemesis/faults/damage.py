@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import PurePosixPath
 from typing import ClassVar, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
@@ -55,9 +54,8 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
     files: str = ""
 
     def __post_init__(self) -> None:
-        path = PurePosixPath(self.files)
-        is_odd = any(part == ".." or ("**" in part and part != "**") for part in path.parts)
-        if self.files and (is_odd or path.is_absolute() or not path.parts):
+        parts = self.files.split("/") if self.files else ()
+        if any(part in ("", ".", "..") or ("**" in part and part != "**") for part in parts):
             raise ValueError(
                 f'files: {self.files!r} is not a glob within the node\'s directory, such as "*.wal"'
             )

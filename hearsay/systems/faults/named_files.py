@@ -16,8 +16,9 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from hearsay.nemesis.globs import anywhere
 from hearsay.system_under_test.control import Evidence
-from hearsay.systems.faults.originals import Originals, Patch, is_linked
+from hearsay.systems.faults.originals import Originals, Overwrite, is_linked
 
 OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
@@ -65,7 +66,7 @@ class NamedFiles:
         start = max(0, offset - CONTEXT)
         damaged = bytearray(original := _read(path, start, offset + 1))
         damaged[-1] ^= 1 << bit
-        self.originals.patch(Patch(path, start, original, bytes(damaged)))
+        self.originals.patch(Overwrite(path, start, original, bytes(damaged)))
         return Evidence(f"flipped bit {bit} of byte {offset:,} of {self._describe(path)}", True)
 
     def zero_block(self, rng: random.Random, glob: str = "") -> Evidence:
@@ -75,7 +76,7 @@ class NamedFiles:
         path, offset, stop = aim
         start = offset - offset % BLOCK
         original = _read(path, start, min(start + BLOCK, stop))
-        self.originals.patch(Patch(path, start, original, bytes(len(original))))
+        self.originals.patch(Overwrite(path, start, original, bytes(len(original))))
         where = f"from byte {start:,} of {self._describe(path)}"
         return Evidence(f"zeroed {len(original):,} bytes {where}", True)
 
@@ -150,7 +151,7 @@ class NamedFiles:
         The node's output is left out, and so is a file that is reached through a link, since it may
         be somebody else's.
         """
-        patterns = (glob if "/" in glob else f"**/{glob}",) if glob else self._patterns
+        patterns = (anywhere(glob),) if glob else self._patterns
         below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
         matching = {path for each in below for path in self._directory.glob(each)}
         node_files = matching - {self._directory / OUTPUT}

@@ -13,7 +13,7 @@ from hearsay.errors import EnvironmentFailure
 
 
 @dataclass(frozen=True, slots=True)
-class Patch:
+class Overwrite:
     """Bytes of a file, from ``offset`` on, as they were and as damage has made them."""
 
     path: Path
@@ -58,12 +58,12 @@ class Originals:
         self._directory = directory
         self._foreign = foreign
         self._copy = directory.with_name(f"{directory.name}.undamaged")
-        self._patches: list[Patch] = []
+        self._patches: list[Overwrite] = []
         self._has_lost = False
         self._is_scarred = False
         """True if the files will never be as they would have been without damage."""
 
-    def patch(self, patch: Patch) -> None:
+    def patch(self, patch: Overwrite) -> None:
         self._keep_directory()
         patch.apply()
         self._patches.append(patch)
