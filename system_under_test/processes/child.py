@@ -163,6 +163,7 @@ class ChildProcess:
         """
         self._asked_to_end = True
         if self._process is not None and self.running:
+            tree.halt(self._process.pid)
             await asyncio.to_thread(tree.kill, self._process.pid)
         await self._ended()
 
@@ -195,6 +196,7 @@ class ChildProcess:
         pid = self.pid
         self._has_paused = True
         try:
+            tree.halt(pid)
             self._stopped = await asyncio.to_thread(tree.stop, pid)
         except BaseException:  # Also if cancelled: no process may stay stopped.
             tree.send(tree.living(pid), signal.SIGCONT)

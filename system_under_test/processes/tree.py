@@ -69,6 +69,12 @@ def living(root: int) -> tuple[TreeProcess, ...]:
     )
 
 
+def halt(root: int) -> None:
+    """Send SIGSTOP to ``root`` alone, without blocking: a scan of the tree takes milliseconds."""
+    if (stat := _stat(PROC / str(root))) is not None:
+        send([TreeProcess(root, stat.started)], signal.SIGSTOP)
+
+
 def stop(root: int) -> tuple[TreeProcess, ...]:
     """Stop ``root`` and its descendants (SIGSTOP); return them once all threads have stopped.
 
@@ -80,8 +86,6 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
         ProcessFailed: One of them does not stop.
         OutOfControl: We lack permission to signal one of them.
     """
-    if (first := _stat(PROC / str(root))) is not None:  # The scan takes milliseconds.
-        send([TreeProcess(root, first.started)], signal.SIGSTOP)
     running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
         members = living(root)
