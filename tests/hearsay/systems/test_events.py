@@ -97,6 +97,12 @@ def test_trigger_for_a_leader_needs_a_system_that_names_one(tmp_path: Path) -> N
         run(tmp_path, KILL.format("there", 'when = {event = "leader"}'))
 
 
+def test_events_are_not_drawn_for_a_schedule_file(tmp_path: Path) -> None:
+    (file := tmp_path / "faults.toml").write_text("")
+    with pytest.raises(BadInput, match="--at-events: it cannot be combined with --schedule"):
+        hearsay.run(Rewrites, workload="set", schedule=file, at_events=True, store=tmp_path)
+
+
 async def test_changes_are_seen_in_new_directories_but_not_through_links(tmp_path: Path) -> None:
     (node := tmp_path / "nodes" / "n0").mkdir(parents=True)
     (node / "link").symlink_to(tmp_path)
