@@ -100,6 +100,10 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
         for offset in range(start, end, _CHUNK):
             length = min(_CHUNK, end - offset)
             first, second = (os.pread(file, length, offset) for file in (one, other))
+            # The kernel goes on with a readahead that the node began, up to the end of the file.
+            # Zeros in the first range may really be on the disk, and are dear to read again.
+            if start and first == bytes(length):
+                os.posix_fadvise(one, offset, length, os.POSIX_FADV_DONTNEED)
             yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")
 
 
