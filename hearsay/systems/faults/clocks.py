@@ -14,7 +14,7 @@ from hearsay.system_under_test.machine import Bumped, ClockCondition
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 from hearsay.systems.faults.clock_means import why_unserved
-from hearsay.systems.faults.deviation import Deviation, Imposed
+from hearsay.systems.faults.deviation import ActiveCondition, Deviation
 from hearsay.systems.faults.fake_time import FakeTime
 from hearsay.systems.faults.leased_time import LeasedTime, vdso_obstacle
 from hearsay.systems.supervisor.handler import Handler
@@ -72,7 +72,7 @@ class NodeClock:
         if self._deviation.imposed:
             await self._lift(*self._deviation.imposed)
 
-    async def _lift(self, *ending: Imposed) -> None:
+    async def _lift(self, *ending: ActiveCondition) -> None:
         with self._leased.changing() as time:
             for imposed in ending:
                 self._deviation.lift(imposed, time)
@@ -104,7 +104,7 @@ async def starting(
     Args:
         clocks: Empty if the run has no clock faults.
         roots: Maps each running node to the ID of its top-level process.
-        is_first: Whether the nodes have never run.
+        is_first: Whether the nodes have never run; only then are their programs examined.
 
     Raises:
         UnsupportedFault: The clocks of a node cannot be made wrong.
@@ -124,6 +124,6 @@ async def starting(
             hint = "some programs hang with libfaketime, so try a run without clock faults"
             raise ProcessFailed(f"{failure}\n{hint}") from failure
         raise
-    for node, root in roots().items():
+    for node, root in roots().items() if is_first else ():
         if node in clocks and (unserved := await asyncio.to_thread(why_unserved, root)):
             raise UnsupportedFault(problem.format(node, unserved))

@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import PPM
 
 
 @dataclass(slots=True, eq=False)
-class Imposed:
+class ActiveCondition:
     """A condition that has been active ``since`` some time.
 
     ``seen`` says what the clock showed when the node last read it while the condition made it
@@ -41,7 +41,7 @@ class Setting:
     gained_ns: int
     ppm: int
     until: int | None
-    causes: tuple[Imposed, ...]
+    causes: tuple[ActiveCondition, ...]
 
     def note_reading(self, off_ns: int | None) -> None:
         """Record in the causes that the node read the clock, which was ``off_ns`` ahead."""
@@ -56,16 +56,16 @@ class Deviation:
     """The conditions of one clock.  It keeps what bumps and drifts have added, once they end."""
 
     def __init__(self) -> None:
-        self.imposed: list[Imposed] = []
+        self.imposed: list[ActiveCondition] = []
         self._bumped_ns = 0
         self._gained_ns = 0
         self._changed = 0
 
     def impose(self, condition: ClockCondition, now: int) -> None:
         self._advance(now)
-        self.imposed.append(Imposed(condition, self._changed))
+        self.imposed.append(ActiveCondition(condition, self._changed))
 
-    def lift(self, imposed: Imposed, now: int) -> None:
+    def lift(self, imposed: ActiveCondition, now: int) -> None:
         """End ``imposed``, unless it has ended already."""
         if imposed in self.imposed:
             self._advance(now)
@@ -77,7 +77,7 @@ class Deviation:
         """Return the setting at ``now``, or at the latest change if that is later."""
         now = max(now, self._changed)
         offset_ns, ppm = self._bumped_ns, 0
-        causes: list[Imposed] = []
+        causes: list[ActiveCondition] = []
         jumps: list[int] = []
         for imposed in self.imposed:
             match condition := imposed.condition:

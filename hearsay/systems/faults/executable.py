@@ -23,7 +23,7 @@ class Build(Enum):
     JEMALLOC = "uses jemalloc, which clashes with libfaketime"
 
 
-class Part(NamedTuple):
+class ElfPart(NamedTuple):
     """A segment or section: its type, and where it lies in the file."""
 
     kind: int
@@ -51,14 +51,14 @@ def build_of(program: Path) -> Build | None:
     return None
 
 
-def segments(data: bytes | mmap.mmap) -> list[Part]:
+def segments(data: bytes | mmap.mmap) -> list[ElfPart]:
     """Return the segments of an ELF file."""
     at, size, count = struct.unpack_from("<Q14xHH", data, 32)
     headers = (struct.unpack_from("<I4xQ16xQ", data, at + n * size) for n in range(count))
-    return [Part(kind, start, start + length) for kind, start, length in headers]
+    return [ElfPart(kind, start, start + length) for kind, start, length in headers]
 
 
-def sections(data: bytes | mmap.mmap) -> Mapping[bytes, Part]:
+def sections(data: bytes | mmap.mmap) -> Mapping[bytes, ElfPart]:
     """Return the sections of an ELF file by their names; none if their headers were cut off.
 
     A section's header holds the offset of its name within another section, the string table, whose
@@ -69,7 +69,7 @@ def sections(data: bytes | mmap.mmap) -> Mapping[bytes, Part]:
         return {}
     headers = [struct.unpack_from("<II16xQQ", data, at + n * size) for n in range(count)]
     return {
-        string_at(data, headers[names][2] + name): Part(kind, start, start + length)
+        string_at(data, headers[names][2] + name): ElfPart(kind, start, start + length)
         for name, kind, start, length in headers
     }
 

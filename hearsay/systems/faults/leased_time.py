@@ -34,10 +34,9 @@ from hearsay.systems.faults.vdso import (
     CLOCKS,
     NO_LEASE,
     STUB,
-    WALL_CLOCKS,
-    Lease,
-    Patch,
+    TimeLease,
     UnknownLayout,
+    VdsoPatch,
     plan_patch,
 )
 from hearsay.systems.supervisor import trial
@@ -71,12 +70,12 @@ class LeasedTime:
             yield max(monotonic_ns(), self._lease.until)
 
     def handle(self, call: SystemCall) -> Answer | None:
-        request, address, clock = call.arguments[:3]
+        request, address = call.arguments[:2]
         if request == _ARCH_SET_FS:
             _apply(self._patch, call)
         if request != ASK:
             return None
-        lease = self._grant(clock).pack()
+        lease = self._grant().pack()
         with call.memory() as memory:
             if os.pread(memory, len(lease), address) != lease:  # Or another thread asked first.
                 # The stub reads `until` before and after the rest, and so notices a torn lease.
@@ -86,26 +85,23 @@ class LeasedTime:
         return Answer()
 
     @cached_property
-    def _patch(self) -> Patch:
+    def _patch(self) -> VdsoPatch:
         return _plan_patch()
 
-    def _grant(self, clock: int) -> Lease:
-        """Return the present lease, and note that the node reads ``clock`` from it."""
+    def _grant(self) -> TimeLease:
+        """Return the present lease, and note that the node reads its clock from it."""
         with self._lock:
             now = monotonic_ns()
             if now >= (old := self._lease).until:
                 self._setting = setting = self._deviation.at(now)
-                self._lease = Lease(
+                self._lease = TimeLease(
                     until=min(now + LEASE_NS, setting.until or now + LEASE_NS),
                     since=now,
                     error=setting.offset_ns + setting.gained_ns,
                     ppm=setting.ppm,
                     floor=max(old.floor, _shown(old, old.until)),
                 )
-            shown = _shown(self._lease, now)
-            if clock not in WALL_CLOCKS:
-                shown = max(shown, self._lease.floor)
-            self._setting.note_reading(shown - now)
+            self._setting.note_reading(_shown(self._lease, now) - now)
             return self._lease
 
 
@@ -130,12 +126,12 @@ def vdso_obstacle() -> str | None:
     return trial.obstacle()
 
 
-def _shown(lease: Lease, now: int) -> int:
+def _shown(lease: TimeLease, now: int) -> int:
     """Compute what the stub does, without floor and origin; round up where it may round down."""
     return now + lease.error - (lease.since - now) * lease.ppm // PPM
 
 
-def _apply(patch: Patch, call: SystemCall) -> None:
+def _apply(patch: VdsoPatch, call: SystemCall) -> None:
     """Put the stub into the calling process, unless it has one or libfaketime serves it."""
     maps = call.describe("maps")
     edits = (patch.stub, *patch.jumps)
@@ -153,7 +149,7 @@ def _apply(patch: Patch, call: SystemCall) -> None:
                 os.pwrite(memory, data, vdso.start + at)
 
 
-def _plan_patch() -> Patch:
+def _plan_patch() -> VdsoPatch:
     """Plan the patch on our own vDSO: all 64-bit processes have the same."""
     vdso = _own_vdso()
     with Path("/proc/self/mem").open("rb", buffering=0) as memory:

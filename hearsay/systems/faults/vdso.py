@@ -24,17 +24,16 @@ STUB: Final = bytes.fromhex(
     "f30800000fa3f8731156e85c0000005e4889064889560831c0c3b8e40000000f05c3574885f6740931ffb860"
     "0000000f05bf00000000e8300000005f4885ff741248890789d031d2b9e8030000f7f14889470831c0c357bf"
     "00000000e80a0000005f4885ff7403488907c34189f84883ec10bf010000004889e6b8e40000000f05415958"
-    "4d69c900ca9a3b4901c14c8b159f0000004d39d17c26bf59415348488d358e0000004489c2b89e0000000f05"
-    "85c074da83f8fc74d54c8b1574000000488b35750000004c89c84829f07d0231c04801c6480faf0570000000"
-    "4899b940420f0048f7f94801f048030554000000b921080000440fa3c1720f483b0552000000480f4c054a00"
-    "00004c3b15230000000f8577ffffff488d0d3e0000004a0304c131d2b900ca9a3b48f7f1c3cccccccccccccc"
+    "4d69c900ca9a3b4901c14c8b15970000004d39d17c23bf59415348488d3586000000b89e0000000f0585c074"
+    "dd83f8fc74d84c8b156f000000488b35700000004c89c84829f07d0231c04801c6480faf056b0000004899b9"
+    "40420f0048f7f94801f04803054f000000b921080000440fa3c1720f483b054d000000480f4c05450000004c"
+    "3b151e0000000f857affffff488d0d390000004a0304c131d2b900ca9a3b48f7f1c3cccc"
 )
 """The machine code of ``vdso.s``."""
 ASK: Final = 0x48534159
-"""The stub calls ``arch_prctl(ASK, address of its lease, clock)`` when its lease has run out."""
+"""The stub calls ``arch_prctl(ASK, address of its lease)`` when its lease has run out."""
 CLOCKS: Final = range(12)
-WALL_CLOCKS: Final = (0, 5, 11)
-"""CLOCK_REALTIME, its coarse twin, and CLOCK_TAI: the clocks that may go back."""
+"""The numbers of the kernel's clocks, from CLOCK_REALTIME to CLOCK_TAI."""
 
 _ENTRIES: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
 """Where each function begins in the stub."""
@@ -46,7 +45,7 @@ _SYMBOL: Final = struct.Struct("<I4xQQ")
 """A symbol's name, address and size."""
 
 
-class Lease(NamedTuple):
+class TimeLease(NamedTuple):
     """What the clocks show from ``since`` to ``until``, in nanoseconds of true monotonic time.
 
     At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
@@ -63,7 +62,7 @@ class Lease(NamedTuple):
         return struct.pack("<5q", *self)
 
 
-NO_LEASE: Final = Lease(0, 0, 0, 0, 0)
+NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0)
 
 
 class Edit(NamedTuple):
@@ -74,7 +73,7 @@ class Edit(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Patch:
+class VdsoPatch:
     """The edits for one kernel's vDSO.
 
     Attributes:
@@ -92,7 +91,7 @@ class UnknownLayout(Exception):
     """A vDSO cannot be patched; the message says what it lacks."""
 
 
-def plan_patch(image: bytes, origins: Sequence[int]) -> Patch:
+def plan_patch(image: bytes, origins: Sequence[int]) -> VdsoPatch:
     """Return the edits for the vDSO ``image``.
 
     ``origins`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
@@ -117,7 +116,7 @@ def plan_patch(image: bytes, origins: Sequence[int]) -> Patch:
             raise UnknownLayout(f"has no room for a jump in {function}")
         jumps.append(Edit(start, _JUMP.pack(0xE9, at + entry - after)))
     address = struct.pack("<Q", at + _ENTRIES["clock_gettime"])
-    return Patch(
+    return VdsoPatch(
         stub=Edit(at, stub), jumps=tuple(jumps), symbol=Edit(symbols["clock_gettime"] + 8, address)
     )
 

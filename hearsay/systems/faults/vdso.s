@@ -89,7 +89,6 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
         jl 2f
         mov edi, ASK
         lea rsi, [rip + until]
-        mov edx, r8d
         mov eax, SYS_ARCH_PRCTL
         syscall
         test eax, eax

@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
@@ -25,6 +24,7 @@ from hearsay.systems.faults.executable import Build
 from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.supervisor.supervisor import Supervisor
+from hearsay.wall_clock import monotonic_ns, utc_now
 from tests.processes import eventually
 
 HOUR = 3_600 * SECOND
@@ -90,7 +90,7 @@ class Program:
 
     async def hours_ahead(self, request: str = "") -> list[int]:
         shown = await self.shown(request)
-        true = (*[time.time()] * 3, time.monotonic())
+        true = (*[utc_now().timestamp()] * 3, monotonic_ns() / 1e9)
         return [round((its - ours) / 3_600) for its, ours in zip(shown, true, strict=True)]
 
 
@@ -156,7 +156,7 @@ async def test_monotonic_clock_never_goes_back_while_leases_change(
     async with running(clock, [static]) as program:
         await program.shown("watch")
         await clock.impose(Strobing(Nanos(100_000), Nanos(200_000)))
-        for condition in [Drifting(1_000_000), Drifting(-500_000), Skewed(-MS), Bumped(HOUR)] * 10:
+        for condition in (Drifting(1_000_000), Drifting(-500_000), Skewed(-MS), Bumped(HOUR)) * 10:
             await clock.impose(condition)
             await program.shown()
             assert (await clock.lift(condition)).effect
@@ -191,10 +191,10 @@ async def test_each_condition_is_shown_and_its_reading_proved(
 async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: str) -> None:
     async with running(clock, [static]) as program:
         await clock.impose(Drifting(1_000_000))
-        while (await program.shown())[3] < time.monotonic() + 0.02:
+        while (await program.shown())[3] < monotonic_ns() / 1e9 + 0.02:
             pass
         assert "ran at 2 times the true speed" in (await clock.lift(Drifting(1_000_000))).words
-        before = time.monotonic()
+        before = monotonic_ns() / 1e9
         assert (await program.shown())[3] > before + 0.02
 
 
