@@ -99,6 +99,7 @@ TRIALS: Final = (
     Trial(f"--system postgres {_POWER} --set synchronous_commit=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
+    Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
     Trial(
