@@ -177,20 +177,17 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
         assert await system.read(0) == (*ELEMENTS, 51)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
-    ("fault", "careless"),
-    [
-        pytest.param("damage", "checksums", marks=pytest.mark.deep),
-        pytest.param("tear,damage", "", marks=pytest.mark.deep),
-    ],
+    ("checksums", "code", "said"),
+    [("no", 1, "started despite its damaged files"), ("yes", 0, "refused to start")],
 )
-def test_a_run_catches_a_store_that_is_careless_with_its_disk(
-    tmp_path: Path, fault: str, careless: str
+def test_a_run_catches_a_store_without_checksums(
+    tmp_path: Path, checksums: str, code: int, said: str
 ) -> None:
     done = hearsay_here(
         *("run", "--system", SYSTEM, "--nodes", "1", "--workload", "set-full"),
-        *(("--set", f"{careless}=no") if careless else ()),
-        *("--faults", fault, "--time", "6", "--seed", "1", "--store", tmp_path),
+        *("--set", f"checksums={checksums}", "--faults", "damage"),
+        *("--time", "6", "--seed", "1", "--store", tmp_path),
     )
-    assert done.returncode == (1 if careless else 0), done
-    assert ("despite its damaged files" in done.stdout) == bool(careless)
+    assert (done.returncode, said in done.stdout) == (code, True), done
