@@ -28,7 +28,7 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import settings_in
+from hearsay.runs.resolve import NETWORKS, settings_in
 from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
@@ -37,8 +37,6 @@ from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload
-
-NETWORKS: Final = ("proxies", "hosts")
 
 _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""

@@ -11,8 +11,9 @@ go all mounts and interfaces.
 
 from __future__ import annotations
 
+import copy
+import gc
 import os
-import pickle
 import select
 import signal
 import stat
@@ -24,6 +25,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, Pipe
+from multiprocessing.reduction import ForkingPickler
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 
@@ -44,6 +46,10 @@ _KILLED: Final = 128
 """As in shells, an exit code that is this much more than a signal's number stands for it."""
 
 
+class ThreadsInChild(EnvironmentFailure):
+    """A forked child has several threads after all, so it cannot make namespaces."""
+
+
 def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Answer:
     """Return ``work(tell)``, called in new namespaces; ``hear`` gets here what it tells there.
 
@@ -52,9 +58,18 @@ def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Ans
 
     Raises:
         OSError: The namespaces cannot be made.
-        EnvironmentFailure: The worker died, or the child has threads after all.
+        EnvironmentFailure: The worker died, or ``ThreadsInChild``.
         BaseException: Whatever ``work`` raised.
     """
+    try:
+        return _call(work, hear)
+    except ThreadsInChild:  # gRPC counts a closed channel as open until it is freed.
+        gc.unfreeze()
+        gc.collect()
+    return _call(work, hear)
+
+
+def _call(work: Callable[[Tell], Answer], hear: Tell) -> Answer:
     ours, theirs = Pipe()
     _flush()
     with ours:
@@ -141,15 +156,15 @@ def _drop_connections(*, but: int) -> None:
 
 
 def _enter_namespaces() -> None:
+    if len(list(Path("/proc/self/task").iterdir())) > 1:
+        raise ThreadsInChild(
+            "--network hosts: a library of this process starts threads in each forked child, as"
+            " gRPC does while a channel is open; close it, or set GRPC_ENABLE_FORK_SUPPORT=0"
+        )
     user, group = os.geteuid(), os.getegid()
     if user == 0:  # In a user namespace, root could not become ``System.user``.
         linux.unshare(_NAMESPACES)
     else:  # We get every capability there, but stay who we are: some databases refuse root.
-        if len(list(Path("/proc/self/task").iterdir())) > 1:
-            raise EnvironmentFailure(
-                "--network hosts: a library of this process starts threads in each forked child, as"
-                " gRPC does while a channel is open; close its connections before the run"
-            )
         linux.unshare(_NAMESPACES | linux.NEW_USER)
         linux.call_libc("prctl", _PR_SET_DUMPABLE, 1)  # After setuid, these files would be root's.
         Path("/proc/self/setgroups").write_text("deny")
@@ -204,11 +219,11 @@ def _flush() -> None:
 
 def _portable(error: BaseException) -> BaseException:
     """Return ``error`` in a form that can be sent; an unforeseen one notes its traceback."""
-    lines = "".join(traceback.format_exception(error))
     try:
-        copy: BaseException = pickle.loads(pickle.dumps(error))  # noqa: S301  We made it.
+        ForkingPickler.dumps(error)
+        sent = copy.copy(error)  # This builds it as the receiver will.
     except Exception:  # noqa: BLE001  Anything can go wrong in an unknown class.
-        copy = RuntimeError(f"{type(error).__name__}: {error}")
-    if not isinstance(copy, HearsayError | KeyboardInterrupt):
-        copy.add_note(lines)
-    return copy
+        sent = RuntimeError(f"{type(error).__name__}: {error}")
+    if not isinstance(sent, HearsayError | KeyboardInterrupt):
+        sent.add_note("".join(traceback.format_exception(error)))
+    return sent

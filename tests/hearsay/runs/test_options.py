@@ -28,6 +28,7 @@ EVERY = RunOptions(
     workload="append",
     system="mine.py:SYSTEM",
     settings={"isolation": "serializable", "url": "a=b"},
+    network="hosts",
     condition="sequential",
     consistency_model="serializable",
     nodes=5,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.systems.hosts.isolation import isolated
+from hearsay.systems.hosts.isolation import ThreadsInChild, isolated
 
 
 @pytest.fixture(autouse=True, scope="package")
 def needs_hosts() -> None:
     try:
         isolated(lambda _: None)
-    except PermissionError as error:
-        pytest.skip(f"this machine allows no namespaces: {error}")
+    except (PermissionError, ThreadsInChild) as error:
+        pytest.skip(f"no namespaces can be made: {error}")

@@ -18,7 +18,7 @@ from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.histories.errors import UnwritableHistory
 from hearsay.system_under_test.processes import tree
 from hearsay.systems.hosts.isolation import Tell, isolated
-from tests.processes import ROOT, TIMEOUT_S, eventually, wait_until_dead
+from tests.processes import ROOT, TIMEOUT_S, eventually, python, wait_until_dead
 
 
 def processes() -> set[int]:
@@ -136,3 +136,17 @@ def test_nothing_outlives_a_killed_caller() -> None:
             caller.kill()
     assert len(family) == 5
     wait_until_dead(*(process.pid for process in family))
+
+
+WITH_GRPC = """
+import grpc, pytest
+from hearsay.systems.hosts.isolation import ThreadsInChild, isolated
+
+with grpc.insecure_channel("127.0.0.1:1"), pytest.raises(ThreadsInChild, match="close it"):
+    isolated(print)
+"""
+
+
+@pytest.mark.deep
+def test_library_that_starts_threads_in_the_child_is_named() -> None:
+    python("-c", WITH_GRPC, GRPC_ENABLE_FORK_SUPPORT="1")

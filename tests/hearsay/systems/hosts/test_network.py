@@ -115,7 +115,7 @@ def where() -> str:
 
 
 async def where_later() -> str:
-    await asyncio.sleep(0)
+    await asyncio.to_thread(int)  # Other tasks run meanwhile.
     return where()
 
 
