@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from hearsay.cli.completion import (
+    OF_OPTIONS,
     complete_bug,
     complete_faults,
     complete_system,
@@ -290,7 +291,10 @@ def faults(
         ),
     ] = None,
     nodes: Annotated[int | None, typer.Option(help="Number of nodes, as for run.")] = None,
-    network: Annotated[str | None, typer.Option(help="proxies or hosts, as for run.")] = None,
+    network: Annotated[
+        str | None,
+        typer.Option(help="proxies or hosts, as for run.", autocompletion=OF_OPTIONS["network"]),
+    ] = None,
     json: JsonOption = False,
 ) -> None:
     """List the faults that a system suffers, or describe one."""
