@@ -44,7 +44,7 @@ def fresh_seed() -> int:
 
 
 def monotonic_seconds() -> float:
-    return time.monotonic()
+    return time.monotonic_ns() / 1e9
 
 
 def deadline_after(seconds: float) -> Callable[[], bool]:
