@@ -122,7 +122,7 @@ class Maelstrom(System):
     bin: str = ""
 
     @cached_property
-    def network(self) -> MaelstromNetwork:
+    def maelstrom(self) -> MaelstromNetwork:
         return MaelstromNetwork()
 
     def command(self, node: Node) -> list[str]:
@@ -130,7 +130,7 @@ class Maelstrom(System):
             raise ValueError("no node program was given; name it with --set bin=./my_node")
         words = shlex.split(self.bin)
         program = [str(Path(word).resolve()) if Path(word).exists() else word for word in words]
-        return self.network.command(node, program)
+        return self.maelstrom.command(node, program)
 
     def connect(self, node: Node) -> Client:
         return Client(node)
@@ -147,8 +147,8 @@ class Maelstrom(System):
 
     def teardown(self, nodes: Sequence[Node]) -> None:
         del nodes
-        self.network.close()
-        del self.network  # The next run creates a new network.
+        self.maelstrom.close()
+        del self.maelstrom  # The next run creates a new network.
 
 
 system = Maelstrom()
