@@ -46,6 +46,7 @@ if TYPE_CHECKING:
         Write,
     )
     from hearsay.histories.cluster.event import Wait
+    from hearsay.histories.cluster.poll import LogEntry, Status
     from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
@@ -102,6 +103,7 @@ __all__ = [
     "Invalid",
     "JudgedRun",
     "Judgement",
+    "LogEntry",
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
@@ -121,6 +123,7 @@ __all__ = [
     "ReportError",
     "Send",
     "Shape",
+    "Status",
     "Step",
     "System",
     "Transfer",
@@ -144,6 +147,7 @@ _MODULES: Final = {
     "checker.verdict": "Anomaly Invalid",
     "errors": "BadInput EnvironmentFailure HearsayError ReportError",
     "histories.cluster.event": "Wait",
+    "histories.cluster.poll": "LogEntry Status",
     "histories.errors": "HistoryError MalformedHistory UnreadableHistory",
     "histories.history": "History",
     "histories.op": "Op",

@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
 from hearsay.histories.json_values import convert, to_json
@@ -190,6 +191,21 @@ def read_trace(path: Path) -> Trace:
                 return Trace(tuple(events), torn_line(number, line), file)
             events.append(_decoded(decoder.decode, line, file, number))
     return Trace(tuple(events), None, file)
+
+
+def read_polls(path: Path) -> Iterator[NodePoll]:
+    """Yield the polls of a run, one for each line; a torn last line is left out.
+
+    Raises:
+        UnreadableHistory: The file cannot be opened or read.
+        MalformedHistory: A finished line is not a poll.
+    """
+    decoder: msgspec.json.Decoder[NodePoll] = msgspec.json.Decoder(NodePoll)
+    number = 0
+    for block in _blocks(path):
+        for number, line in _lines(block, str(path), number + 1):  # noqa: B020  It counts on.
+            if line.endswith(b"\n"):
+                yield _decoded(decoder.decode, line, str(path), number)
 
 
 def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:

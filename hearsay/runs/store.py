@@ -64,6 +64,11 @@ class RunDirectory:
         return self.path / "clients.jsonl"
 
     @property
+    def polls(self) -> Path:
+        """Return the path of what the nodes answered to ``System.status`` and ``System.log``."""
+        return self.path / "polls.jsonl"
+
+    @property
     def verdict(self) -> Path:
         return self.path / "verdict.json"
 

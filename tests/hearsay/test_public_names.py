@@ -17,7 +17,7 @@ Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue De
 Acquire Release GenerateId Transfer Txn Send Poll HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
 MaelstromClient MaelstromError Inspector Invalid Diagnosis Messages Arrow Evidence Wait
-Multiplexed InnerCall
+Multiplexed InnerCall Status LogEntry
 """
 
 

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 import abc
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
 from hearsay.histories.call import Call, Outcome
 from hearsay.histories.cluster.event import Wait
+from hearsay.histories.cluster.poll import Digest, LogEntry, Status
 from hearsay.nemesis.proxy.messages import Multiplexed
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import Failpoint
@@ -28,6 +29,7 @@ Damage: TypeAlias = Literal["tear", "flip-bit", "wipe"]
 """What ``System.damage`` does to the files of a node."""
 
 Reason: TypeAlias = str | Awaitable[str | None] | None
+Log: TypeAlias = Iterable[LogEntry | tuple[int, int, Digest]] | None
 Effect: TypeAlias = Evidence | Awaitable[Evidence | None] | None
 
 
@@ -257,11 +259,28 @@ class System(abc.ABC):
         del nodes
         return None
 
+    def status(self, node: Node) -> Status | Awaitable[Status | None] | None:
+        """Return what ``node`` itself knows: ``Status(term=3, role="leader", commit_index=17)``.
+
+        Override this if your system has a leader-based log, to have its invariants checked
+        (``docs/invariants.md``).  Hearsay asks each running node several times a second, one
+        question at a time.  An error of your driver, or ``None``, is no answer and does no harm.
+        """
+        raise NotImplementedError
+
+    def log(self, node: Node) -> Log | Awaitable[Log]:
+        """Return the entries in the log of ``node``, whole or from a snapshot on, oldest first.
+
+        Each is a ``LogEntry`` or a tuple (index, term, digest), and the last is the log's last.
+        Hearsay asks as it does for ``status``, but less often.
+        """
+        raise NotImplementedError
+
     def leader(self, nodes: Sequence[Node]) -> Node | str | Awaitable[Node | str | None] | None:
         """Return the node that leads, or its name; ``None`` if there is none.
 
         Override this if your system has leaders, so that faults can aim at them and clients can
-        follow them (``--option clients=leader``).
+        follow them (``--option clients=leader``).  If ``status`` tells roles, you need not.
         """
         del nodes
         return None

@@ -1,0 +1,111 @@
+"""What nodes answer when they are asked for their status or their log, and how a run stores it.
+
+A run's ``polls.jsonl`` has one ``NodePoll`` on each line.  The polls of one node are in the order
+in which it was asked, and never overlap; those of different nodes are not simultaneous.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from msgspec import Struct
+
+from hearsay.histories.op import Nanos
+
+LEADER: Final = "leader"
+"""The role of a leader in a stored poll, however the system spells it."""
+
+if TYPE_CHECKING:
+    Digest: TypeAlias = int | str | bytes
+else:  # What is stored: JSON cannot tell bytes from text.
+    Digest = int | str
+
+
+class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What a node says about itself, as ``System.status`` returns it.  Give what you have.
+
+    The fields need not be read at one instant, and need not be durable.
+
+    Attributes:
+        term: The node's current term (its epoch or view).
+        role: "leader" (or "primary", "master", "leading"), in any case; any other word, such as
+            "follower" or "candidate", means that the node does not lead.
+        commit_index: The index of the last entry that the node knows to be committed.
+        applied_index: The index of the last entry that its state reflects.
+        digest: Any int, str or bytes that is equal for equal states, on every node.
+    """
+
+    term: int | None = None
+    role: str | None = None
+    commit_index: int | None = None
+    applied_index: int | None = None
+    digest: Digest | None = None
+
+
+class LogEntry(Struct, frozen=True, array_like=True):
+    """One entry of a node's log, as ``System.log`` returns them: ``LogEntry(7, 2, "put x 1")``.
+
+    Attributes:
+        index: Its position in the log.
+        term: The term in which a leader created it.
+        digest: Any int, str or bytes that is equal for equal contents, on every node.
+    """
+
+    index: int
+    term: int
+    digest: Digest
+
+
+class _Poll(Struct, frozen=True, kw_only=True, tag_field="poll"):
+    """An answer that ``node`` gave at some time between ``asked`` and ``answered``.
+
+    Both times are on the journal's clock.  ``life`` is the number of the node's starts so far, from
+    1; the whole answer comes from that life.
+    """
+
+    node: str
+    life: int
+    asked: Nanos
+    answered: Nanos
+
+
+class StatusPoll(_Poll, frozen=True, kw_only=True, tag="status"):
+    """A node's status.  Its role is ``LEADER``, another word in lower case, or ``None``."""
+
+    status: Status
+
+
+class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
+    """A node's log, as its difference from the node's previous ``LogPoll``, of whichever life.
+
+    The log consists of the previous log's entries with indexes in ``range(*kept)``, and then
+    ``added``.  Its indexes are consecutive, and may begin anywhere: after a snapshot, say.  If the
+    system has a status, that is asked right before and right after the log.
+    """
+
+    kept: tuple[int, int]
+    added: tuple[LogEntry, ...]
+
+    def log(self, previous: Sequence[LogEntry]) -> list[LogEntry]:
+        """Return the whole log, given the one of the node's previous ``LogPoll``."""
+        first = previous[0].index if previous else 0
+        return [*previous[self.kept[0] - first : self.kept[1] - first], *self.added]
+
+
+NodePoll: TypeAlias = StatusPoll | LogPoll
+
+
+def difference(
+    previous: Sequence[LogEntry], log: Sequence[LogEntry]
+) -> tuple[tuple[int, int], tuple[LogEntry, ...]]:
+    """Return ``kept`` and ``added`` of the ``LogPoll`` that turns ``previous`` into ``log``."""
+    if not log or not previous or log[0].index < previous[0].index:
+        return (0, 0), tuple(log)
+    first = log[0].index
+    same = 0
+    for old, new in zip(previous[first - previous[0].index :], log, strict=False):
+        if old != new:
+            break
+        same += 1
+    return (first, first + same), tuple(log[same:])
