@@ -10,6 +10,7 @@ from typing import Any, Final, TypeAlias, assert_never
 
 from msgspec import UNSET
 
+from hearsay.checker.two_logs import TwoLogs
 from hearsay.histories.quantities import counted_phrase
 
 
@@ -78,6 +79,7 @@ class Anomaly:
         given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
             answers before them".
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
+        logs: Excerpts of two logs that should agree, for a broken invariant of a replicated log.
     """
 
     kind: str
@@ -93,6 +95,7 @@ class Anomaly:
     culprit: int | None = None
     order: tuple[int, ...] = ()
     cycle: tuple[Dependency, ...] = ()
+    logs: TwoLogs | None = None
     given: str = ""
     headline: str = ""
     diagnosis: str = ""

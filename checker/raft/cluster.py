@@ -14,7 +14,15 @@ from hearsay.checker.raft.chain import EMPTY
 from hearsay.checker.raft.completeness import Completeness, Gap, TermPrefix, add_longest
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations
 from hearsay.checker.raft.membership import ReportedMemberships
-from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, holds
+from hearsay.checker.raft.prefix import (
+    Prefix,
+    common,
+    cut,
+    empty_log,
+    extend,
+    holds,
+    side_by_side,
+)
 from hearsay.histories.cluster.trace import Answered, Applied
 
 BEFORE_ALL_TERMS: Final = -1
@@ -134,6 +142,7 @@ class Cluster:
                     f" {term}, but their logs before it differ, from entry {differs} on",
                     other.seen,
                     here,
+                    logs=side_by_side((other.seen.node, other), (here.node, prefix), prefix.index),
                 )
         elif leads:
             self._foreign.pop(prefix, None)
@@ -472,6 +481,9 @@ class Cluster:
             f" {common(longest, log).index + 1}",
             seen,
             here,
+            logs=side_by_side(
+                (f"{seen.node}, committed", longest), (f"{here.node}, committed", log)
+            ),
         )
 
     def _report_truncated(self, prefix: Prefix) -> None:
@@ -498,6 +510,7 @@ class Cluster:
                 promise.sighting,
                 election.sighting,
                 blamed=election.sighting,
+                logs=gap.logs("committed"),
             )
 
     def _report_lost_answer(self, gap: Gap | None) -> None:
@@ -513,6 +526,7 @@ class Cluster:
                 promise.sighting,
                 election.sighting,
                 blamed=election.sighting,
+                logs=gap.logs("acknowledged"),
             )
 
 

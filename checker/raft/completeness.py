@@ -10,7 +10,8 @@ from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 
 from hearsay.checker.raft.findings import Sighting
-from hearsay.checker.raft.prefix import Prefix, common, holds
+from hearsay.checker.raft.prefix import Prefix, common, holds, side_by_side
+from hearsay.checker.two_logs import TwoLogs
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +41,14 @@ class Gap:
     def index(self) -> int:
         """Return the index of the first committed or acknowledged entry that the leader lacks."""
         return common(self.promise.prefix, self.election.prefix).index + 1
+
+    def logs(self, promised: str) -> TwoLogs:
+        """Return excerpts of both logs; ``promised`` is "committed" or "acknowledged"."""
+        promise, election = self.promise, self.election
+        return side_by_side(
+            (f"{promise.sighting.node}, {promised} in term {promise.term}", promise.prefix),
+            (f"{election.sighting.node}, elected in term {election.term}", election.prefix),
+        )
 
 
 class Completeness:

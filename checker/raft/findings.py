@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from enum import Enum
 
+from hearsay.checker.two_logs import TwoLogs
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.trace import Answered, Applied, Booted, Committed, NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
@@ -91,6 +92,7 @@ class _Finding:
     sightings: tuple[Sighting, ...]
     blamed: Sighting | None
     seen_on: Counter[str]
+    logs: TwoLogs | None
 
 
 class Violations:
@@ -108,13 +110,16 @@ class Violations:
         explanation: str,
         *sightings: Sighting | None,
         blamed: Sighting | None = None,
+        logs: TwoLogs | None = None,
     ) -> None:
         """Record a violation; ``sightings`` are the events that prove it, the decisive one last.
 
         If ``blamed`` is given, the anomaly takes its time and node from that event alone.
+        ``logs`` has excerpts of two logs that should agree.
         """
         events = tuple(sighting for sighting in sightings if sighting is not None)
-        found = self._found.setdefault(invariant, _Finding(explanation, events, blamed, Counter()))
+        first = _Finding(explanation, events, blamed, Counter(), logs)
+        found = self._found.setdefault(invariant, first)
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
@@ -166,6 +171,7 @@ def _anomaly(invariant: Invariant, finding: _Finding) -> Anomaly:
         evidence=(),
         explanation=finding.explanation,
         details=tuple(details),
+        logs=finding.logs,
         since=min((sighting.event.at for sighting in shown), default=None),
         at=max((sighting.event.at for sighting in shown), default=None),
         nodes=tuple(dict.fromkeys(sighting.node for sighting in shown)),

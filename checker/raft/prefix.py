@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from hearsay.checker.raft.chain import EMPTY, link
 from hearsay.checker.raft.findings import Sighting
+from hearsay.checker.two_logs import LabelledLog, TwoLogs, two_logs
 
 
 class Prefix:
@@ -114,3 +115,13 @@ def common(one: Prefix, other: Prefix) -> Prefix:
         else:
             one, other = one.jump, other.jump
     return one
+
+
+def side_by_side(left: tuple[str, Prefix], right: tuple[str, Prefix], *also: int) -> TwoLogs:
+    """Return excerpts of two labelled logs around their first difference, and at ``also``."""
+
+    def by_index(label: str, log: Prefix) -> LabelledLog:
+        return label, lambda index: cut(log, index) if 0 < index <= log.index else None
+
+    differs_at = common(left[1], right[1]).index + 1
+    return two_logs(by_index(*left), by_index(*right), differs_at, *also)
