@@ -23,6 +23,7 @@ from hearsay.checker.raft.prefix import (
     holds,
     side_by_side,
 )
+from hearsay.checker.two_logs import LabelledLog, two_logs
 from hearsay.histories.cluster.trace import Answered, Applied
 
 BEFORE_ALL_TERMS: Final = -1
@@ -249,6 +250,7 @@ class Cluster:
                 ),
                 first,
                 here,
+                logs=two_logs(self._applied_up_to(first), self._applied_up_to(here), event.index),
             )
             # Nodes that applied this other entry must still agree on its result.
             entry = (event.index, event.term, event.digest)
@@ -263,6 +265,18 @@ class Cluster:
                 first,
                 here,
             )
+
+    def _applied_up_to(self, last: Sighting) -> LabelledLog:
+        """Return the entry that ``last`` applied, after those on which all nodes have agreed."""
+        event = last.event
+        assert isinstance(event, Applied)
+
+        def entry_at(index: int) -> Applied | None:
+            seen = self._applied.get(index) if index < event.index else None
+            before = seen.event if seen and isinstance(seen.event, Applied) else None
+            return event if index == event.index else before
+
+        return f"{last.node}, applied", entry_at
 
     def record_acknowledgement(
         self, term: int, log: Prefix, event: Answered, here: Sighting
@@ -347,6 +361,7 @@ class Cluster:
                 None if original is None else original.seen,
                 entry.seen,
                 blamed=entry.seen,
+                logs=original and side_by_side(("the leader", original), (entry.seen.node, entry)),
             )
 
     def _foreignness(self, entry: Prefix, original: Prefix | None) -> str:
@@ -497,6 +512,9 @@ class Cluster:
             commit,
             seen,
             blamed=seen,
+            logs=side_by_side(
+                (f"{commit.node}, committed", prefix), (f"{seen.node}, truncated", prefix.parent)
+            ),
         )
 
     def _report_lost_commit(self, gap: Gap | None) -> None:

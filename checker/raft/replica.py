@@ -7,7 +7,7 @@ from collections import deque
 from hearsay.checker.raft.cluster import Cluster
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
 from hearsay.checker.raft.membership import Electorate
-from hearsay.checker.raft.prefix import Prefix, common, cut, holds
+from hearsay.checker.raft.prefix import Prefix, common, cut, holds, side_by_side
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -82,7 +82,8 @@ class Replica:
         recovered = self._find_written(event)
         if recovered is None:
             recovered = self._find_part(event)
-            self._report(Invariant.RECOVERY, self._bad_log(event), self._durable_seen, here)
+            problem = self._bad_log(event)
+            self._report(Invariant.RECOVERY, problem, self._durable_seen, here, after=recovered)
         if recovered is None:
             self.tracked = False
             return
@@ -172,6 +173,7 @@ class Replica:
                 f" leader of term {self._leads}",
                 self._cluster.leaders.get(self._leads),
                 here,
+                after=dropped.parent,
             )
         if index <= self._commit:
             self._report(
@@ -180,6 +182,7 @@ class Replica:
                 " to be committed",
                 self._commit_seen,
                 here,
+                after=dropped.parent,
             )
         self._cluster.record_truncation(dropped, self.last.term, here)
         del self._log[index:]
@@ -252,6 +255,7 @@ class Replica:
                 f" of term {dropped.term}, which it knew to be committed",
                 self._commit_seen,
                 here,
+                after=log,
             )
 
     # --- disk ----------------------------------------------------------------------
@@ -490,9 +494,22 @@ class Replica:
             return self._log[index]
         return None
 
-    def _report(self, invariant: Invariant, explanation: str, *seen: Sighting | None) -> None:
-        """Report a violation and blame the last event in ``seen``; the others are only context."""
-        self._findings.report(invariant, explanation, *seen, blamed=seen[-1])
+    def _report(
+        self,
+        invariant: Invariant,
+        explanation: str,
+        *seen: Sighting | None,
+        after: Prefix | None = None,
+    ) -> None:
+        """Report a violation and blame the last event in ``seen``; the others are only context.
+
+        ``after`` is the log that the node is left with, if the violation is a loss of entries.
+        """
+        logs = None
+        if after is not None and not holds(after, self.last):
+            before = (f"{self._node}, before", self.last)
+            logs = side_by_side(before, (f"{self._node}, after", after))
+        self._findings.report(invariant, explanation, *seen, blamed=seen[-1], logs=logs)
 
 
 def _is_log_of(prefix: Prefix, event: Booted) -> bool:

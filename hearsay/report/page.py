@@ -22,6 +22,7 @@ from hearsay.report import templating
 from hearsay.report.cycle_drawing import draw_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.drawing import Drawing, draw
+from hearsay.report.log_table import log_rows
 from hearsay.report.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.payload import (
     evidence_of,
@@ -249,4 +250,5 @@ def _environment() -> Environment:
         remark=verdict_remark,
         sentence=_sentence,
         headline=headline_of,
+        log_rows=log_rows,
     )

@@ -25,6 +25,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
 from hearsay.histories.op import SECOND, Nanos
 from hearsay.histories.quantities import format_count
+from hearsay.report.log_table import log_lines
 from hearsay.report.wording import shorten, visible
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
@@ -37,6 +38,7 @@ _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
+_LOGS: Final = "The two logs, with the term and the digest of each entry:"
 
 SCREEN_ROWS: Final = 25
 """The summary of a failed run is cut to fit in this many terminal rows."""
@@ -126,6 +128,9 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
     if anomaly.evidence and not _names_operations(anomaly.details):
         lines.append(f"  {anomaly.caption}:")
         proof = list(_evidence_lines(anomaly.evidence, history, room.lines))
+    elif anomaly.logs is not None:
+        lines.append(f"  {_LOGS}")
+        proof = [f"    {line}" for line in log_lines(anomaly.logs)]
     else:
         lines += ["  This proves it:"] if anomaly.details else []
         proof = [f"    {line}" for line in _both_ends(anomaly.details, room.lines)]
@@ -193,6 +198,9 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     if anomaly.evidence and not names_operations:
         yield f"  {anomaly.caption}:"
         yield from map(_shortened, _evidence_lines(anomaly.evidence, history))
+    if anomaly.logs is not None:
+        yield f"  {_LOGS}"
+        yield from (f"    {visible(line)}" for line in log_lines(anomaly.logs))
     if anomaly.diagnosis:
         yield f"  Diagnosis: {anomaly.diagnosis}."
     if anomaly.details:
