@@ -35,6 +35,9 @@ CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
 """The most attempts to kill a node's leftover processes: a process stuck in I/O may never die."""
 
+FAKETIME_LEFTOVERS: Final = ("/dev/shm/faketime_shm_{}", "/dev/shm/sem.faketime_sem_{}")  # noqa: S108
+"""What libfaketime names after the first process that loads it, and leaves if that is killed."""
+
 CANNOT: Final = "hearsay: the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
 
@@ -128,6 +131,10 @@ def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
             f" (processes {numbers}); a node must stay in the foreground\n"
         )
         sys.stderr.flush()
+    for pid in (program, *killed):
+        for leftover in FAKETIME_LEFTOVERS:
+            with contextlib.suppress(OSError):  # Most programs have none.
+                Path(leftover.format(pid)).unlink()
 
 
 def _watch(program_end: int, harness_end: int, address: tuple[str, int]) -> None:

@@ -14,6 +14,8 @@ import pytest
 
 from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems import launcher
+from hearsay.systems.faults import fake_time
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
 from hearsay.systems.processes import SystemRunner
@@ -131,6 +133,21 @@ async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
         await system.start(system.nodes[0])
         assert len(list(survivors(mark))) == 3
     assert list(survivors(mark)) == []
+
+
+async def test_shared_memory_of_libfaketime_goes_with_a_killed_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    library = fake_time.find_library() or pytest.skip(fake_time.MISSING)
+    monkeypatch.setenv("LD_PRELOAD", str(library))
+    system, mark = run_of(LISTENS, tmp_path)
+    async with system:
+        (pid,) = survivors(mark)
+        files = [Path(name.format(pid)) for name in launcher.FAKETIME_LEFTOVERS]
+        if not all(file.exists() for file in files):
+            pytest.skip("this libfaketime shares no memory")
+        await system.kill(system.nodes[0])
+        assert not any(file.exists() for file in files)
 
 
 @pytest.mark.parametrize("user", ["", CHANGES_USER] if os.getuid() == 0 else [""])
