@@ -27,8 +27,8 @@ Laws:
     in their schedule.  It is skipped if its scheduled end has passed by then; a fault without a
     duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
     fault never began.
-9.  A fault with a trigger is scheduled by its event, and lasts its duration from then on.  If it
-    has to wait for an ``Undo``, that is told to ``Hurry``.
+9.  A fault with a trigger is scheduled by its event.  If it has to wait for another step, up to
+    ``SHIFT_MAX`` of that wait are not taken from its duration; an ``Undo`` is told to ``Hurry``.
 
 Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
@@ -102,6 +102,9 @@ ANSWER_MARGIN: Final = Nanos(5_000_000_000)
 
 LATE_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
+
+SHIFT_MAX: Final = Nanos(1_500_000_000)
+"""The most that a triggered fault ends late: the pause that a drawn schedule leaves after it."""
 
 
 class Phase(Enum):
@@ -474,6 +477,8 @@ class Driver:
 
     def _inject(self, at: Nanos, number: int) -> None:
         duration = self._faults[number].duration
+        if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
+            at = Nanos(min(self._now - self._start, at + SHIFT_MAX))
         if self._now >= self._start + at + (duration or LATE_MAX):
             self._miss(number, "skipped: the previous fault took too long")
             self._times.release(number, self._now - self._start)

@@ -85,6 +85,16 @@ def test_event_hurries_an_undo_but_never_overtakes_it() -> None:
     assert steps(run)[1:4] == [(1_000, Undo(0)), (1_100, Hurry()), (1_400, Inject(1))]
 
 
+def test_fault_that_waits_for_a_slow_step_keeps_its_duration_unless_it_is_far_too_late() -> None:
+    faults = [fault(0, 9_000), fault(0, 500, Restarts())]
+    run = played(faults, {100: RESTART}, step_ms=1_000)
+    assert steps(run)[1] == (1_000, Inject(1))
+    run = played([fault(0, 9_000), fault(0, 2_000, Restarts())], {100: RESTART}, step_ms=1_000)
+    assert steps(run)[2] == (3_000, Undo(1))
+    run = played(faults, {100: RESTART}, step_ms=2_100)
+    assert misses(run) == ["fault 1 skipped: the previous fault took too long"]
+
+
 def test_fault_at_a_time_hurries_nothing() -> None:
     assert played([fault(0, 1_000), fault(1_100, 900)], {}, step_ms=400).times(Hurry) == []
 
