@@ -68,14 +68,16 @@ _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
 
 
-def catalogue_of(system: System) -> Catalogue:
+def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
     """Return the kinds of faults of ``system``: the stock kinds that it can suffer, and its own.
+
+    Whoever knows its program can name the means for its ``clocks`` more exactly.
 
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
     lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
-    table = _means(system)
+    table = _means(system, clocks)
     at_calls = "crash" not in system.failpoints
 
     def means(fault: Fault) -> Means:
@@ -121,12 +123,12 @@ def catalogue_of(system: System) -> Catalogue:
     return catalogue
 
 
-def _means(system: System) -> Mapping[type, Means]:
+def _means(system: System, clocks: Means) -> Mapping[type, Means]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
     signals = Means("signals")
     table: dict[type, Means] = {
         Reconfigurable: _METHODS,
-        Skewable: CLOCK_MEANS,
+        Skewable: clocks,
         Powered: SUPERVISOR,
         Fillable: SUPERVISOR,
         DiskFaulty: SUPERVISOR,

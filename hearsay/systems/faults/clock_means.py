@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.owner import read_as_owner
 from hearsay.systems import launcher
-from hearsay.systems.faults.executable import Build, build_of
+from hearsay.systems.faults.executable import Build, build_of, is_elf
 from hearsay.systems.faults.fake_time import MISSING, find_library, is_loaded
 from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.means import Means
@@ -23,6 +23,7 @@ from hearsay.systems.means import Means
 _FUTEX, _CLOCK_NANOSLEEP = "202", "230"
 """The numbers of these calls on x86-64, as /proc/PID/syscall shows them."""
 _FUTEX_COMMAND, _FUTEX_WAIT_BITSET, _TIMER_ABSTIME = 0x7F, 9, 1
+_WRAPPERS: Final = ("sh", "bash", "dash", "env", "nice", "setsid", "stdbuf", "taskset")
 _PURGER: Final = "jemalloc_bg_thd"
 """The deadlines of this thread only decide when free memory goes back to the kernel."""
 
@@ -40,8 +41,26 @@ def library_for(command: Sequence[str]) -> Path | None:
 
     A program with jemalloc would not start, so it is also looked for among a wrapper's arguments.
     """
-    builds = [_build_of(word) for word in (command[0], *" ".join(command[1:]).split())]
+    builds = list(map(_build_of, _words(command)))
     return None if builds[0] is Build.GO or Build.JEMALLOC in builds else find_library()
+
+
+def means_for(command: Sequence[str]) -> Means:
+    """Return the means that ``command`` will get, as far as that shows before it runs."""
+    is_wrapper = Path(command[0]).name in _WRAPPERS
+    for word in _words(command)[1:] if is_wrapper else command[:1]:
+        if (build := _build_of(word)) is not None:
+            return _vdso_means(f"{Path(word).name} {build.value}")
+    if is_wrapper or not _is_binary(command[0]):
+        return CLOCK_MEANS
+    why = f"{Path(command[0]).name} uses the C library"
+    return Means(
+        f"libfaketime, since {why}", lambda _: None if find_library() else f"{why}, and {MISSING}"
+    )
+
+
+def _vdso_means(why: str) -> Means:
+    return Means(f"the vDSO, since {why}", lambda _: (it := vdso_obstacle()) and f"{why}, and {it}")
 
 
 def why_unserved(root: int) -> str | None:
@@ -72,6 +91,16 @@ class _Process(NamedTuple):
     build: Build | None
     is_preloaded: bool
     has_deadline: bool
+
+
+def _words(command: Sequence[str]) -> list[str]:
+    return [command[0], *" ".join(command[1:]).split()]
+
+
+def _is_binary(word: str) -> bool:
+    with suppress(OSError):
+        return (program := shutil.which(word)) is not None and is_elf(Path(program))
+    return False
 
 
 def _build_of(word: str) -> Build | None:

@@ -37,18 +37,23 @@ def build_of(program: Path) -> Build | None:
     Raises:
         OSError: The file cannot be read.
     """
-    with program.open("rb") as file:
-        if file.read(len(_MAGIC)) != _MAGIC:
-            return None
-        with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            named = sections(data)
-            if any(name in named for name in _GO_SECTIONS):
-                return Build.GO
-            if all(segment.kind != _INTERPRETER for segment in segments(data)):
-                return Build.STATIC
-            if (names := named.get(b".dynstr")) and b"libjemalloc" in data[names.start : names.end]:
-                return Build.JEMALLOC
+    if not is_elf(program):
+        return None
+    with program.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+        named = sections(data)
+        if any(name in named for name in _GO_SECTIONS):
+            return Build.GO
+        if all(segment.kind != _INTERPRETER for segment in segments(data)):
+            return Build.STATIC
+        if (names := named.get(b".dynstr")) and b"libjemalloc" in data[names.start : names.end]:
+            return Build.JEMALLOC
     return None
+
+
+def is_elf(program: Path) -> bool:
+    """Return whether ``program`` is such a file; raise ``OSError`` if it cannot be read."""
+    with program.open("rb") as file:
+        return file.read(len(_MAGIC)) == _MAGIC
 
 
 def segments(data: bytes | mmap.mmap) -> list[ElfPart]:
