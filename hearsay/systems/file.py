@@ -221,7 +221,7 @@ def _require_complete(system: System) -> None:
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
     tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
-    for attribute in (*tuples, "log_events"):
+    for attribute in (*tuples, "log_events", "target_files"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
@@ -249,11 +249,12 @@ def _require_complete(system: System) -> None:
         raise BadInput(f"--system: {name}.ports is {system.ports!r}; ports go from 1 to 65535")
     if system.network not in NETWORKS:
         raise BadInput(f"--system: {name}.network: {not_one_of(str(system.network), NETWORKS)}")
-    if any(map(_is_outside, system.files)):
-        raise BadInput(
-            f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
-            ' "data/*.log", relative to the node\'s directory'
-        )
+    for attribute in ("files", "target_files"):
+        if any(map(_is_outside, globs := getattr(system, attribute))):
+            raise BadInput(
+                f"--system: {name}.{attribute} is {globs!r}, not a tuple of globs such as"
+                ' "data/*.log", relative to the node\'s directory'
+            )
     for attribute in ("log_alarms", "log_events"):
         for pattern in getattr(system, attribute):
             try:

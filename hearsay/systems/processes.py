@@ -106,7 +106,7 @@ class SystemRunner(Linked, Machines, Operator):
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
         self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
-        super().__init__(self.nodes, directory, system.files, rng)
+        super().__init__(self.nodes, directory, system.target_files or system.files, rng)
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None

@@ -14,10 +14,12 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from stat import S_IWUSR
 from typing import Final
 
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.linux import tgkill
+from hearsay.system_under_test.processes.owner import read_as_owner
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002
@@ -67,6 +69,22 @@ def living(root: int) -> tuple[TreeProcess, ...]:
     return tuple(
         TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
     )
+
+
+def writing(root: int) -> set[Path]:
+    """Return the files that process ``root`` and its descendants have open for writing."""
+    found: set[Path] = set()
+
+    def look(process: Path) -> None:
+        for link in (process / "fd").iterdir():
+            with suppress(FileNotFoundError):  # It has been closed.
+                if link.lstat().st_mode & S_IWUSR:
+                    found.add(link.readlink())
+
+    for member in living(root):
+        with suppress(OSError):  # The process has ended.
+            read_as_owner(PROC / str(member.pid), look)
+    return found
 
 
 def halt(root: int) -> None:

@@ -132,7 +132,7 @@ class Client:
 class Etcd(System):
     workloads: Sequence[str] = (*STEP_WORKLOADS, "lock", "watch", "kafka")
     ports = ("client", "peer")
-    files = ("data/member/wal/*.wal",)
+    target_files = ("data/member/wal/*.wal",)
     log_alarms = ("panic:", "data corruption")
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0

@@ -81,7 +81,7 @@ class Client:
 class MariaDB(System):
     user = "mysql"  # MariaDB refuses to run as root.
     refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
-    files = ("data/ib_logfile0",)
+    target_files = ("data/ib_logfile0",)
     workloads, default_workload, default_nodes = STEP_WORKLOADS, "mini", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
 

@@ -91,7 +91,7 @@ class Client:
 class Postgres(System):
     user = "postgres"  # PostgreSQL refuses to run as root.
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
-    files = ("data/pg_wal/*",)
+    target_files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
     workloads, default_workload, default_nodes = STEP_WORKLOADS, "append", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"

@@ -86,7 +86,7 @@ class RedisWithSentinel(System):
     workloads = [name for name in STEP_WORKLOADS if name not in ("counter", "monotonic", "bank")]
     ports = ("redis", "sentinel")
     promises = "linearizable"
-    files = ("appendonlydir/*.aof",)
+    target_files = ("appendonlydir/*.aof",)
     refusals = (redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
     copies: int = 0
     appendfsync: Literal["always", "everysec", "no"] = "always"

@@ -84,10 +84,6 @@ class Damaged:
     @abstractmethod
     def _runs(self, node: NodeId) -> bool: ...
 
-    async def tear_log(self, node: NodeId) -> Evidence:
-        await self.kill(node)
-        return await asyncio.to_thread(self._files[node].tear, self._damage_rng)
-
     async def _corrupt(self, node: NodeId, how: Corruption, glob: str) -> Evidence:
         """Kill ``node``, and damage its files."""
         files = self._files[node]

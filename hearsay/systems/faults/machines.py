@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Final, TypeVar
 
 from hearsay.nemesis.fault import CrashAt, Fault, LosePower
@@ -24,6 +25,7 @@ from hearsay.system_under_test.machine import (
     DiskCondition,
 )
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes import tree
 from hearsay.systems.base import all_of
 from hearsay.systems.faults.clock_means import library_for
 from hearsay.systems.faults.clocks import NodeClock
@@ -33,7 +35,7 @@ from hearsay.systems.faults.faulty_disk import FaultyDisk
 from hearsay.systems.faults.power.supply import PowerSupply, fail_together
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import Damage, overrides
+from hearsay.systems.interface.system import Damage, System, overrides
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.member import Member
 from hearsay.systems.supervisor.handler import Handler
@@ -76,7 +78,7 @@ class Machines(Damaged):
         name, handlers = NodeId(node.name), list[Handler]()
         if crashes := self._planned_faults("crash", CrashAt):
             moments = [crash.moment for crash in crashes]
-            files, kill = self.guarded.system.files, partial(self.kill, name)
+            files, kill = self._files[name].patterns, partial(self.kill, name)
             self._crashes[name] = CrashPoints(node.directory, files, moments, kill)
             handlers.append(self._crashes[name])
         if faults := self._planned_faults("disk", DiskConditionFault):
@@ -215,7 +217,13 @@ class Machines(Damaged):
     async def tear_log(self, node: NodeId) -> Evidence:
         if overrides(self.guarded.system, "damage"):
             return await self._damage(node, "tear")
-        return await super().tear_log(node)
+        files, process = self._files[node], self._members[node].process
+        among: Collection[Path] | None = None
+        if files.patterns == System.files and process is not None:
+            # A file that is written once and then renamed is never torn; a log is kept open.
+            among = await asyncio.to_thread(tree.writing, process.pid) if process.running else ()
+        await self.kill(node)
+        return await asyncio.to_thread(files.tear, self._damage_rng, among)
 
     async def flip_bit(self, node: NodeId) -> Evidence:
         if overrides(self.guarded.system, "damage"):

@@ -10,12 +10,13 @@ import os
 import random
 import shutil
 import stat
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Final
 
+from hearsay.histories.quantities import format_count
 from hearsay.nemesis.globs import anywhere
 from hearsay.system_under_test.control import Evidence
 from hearsay.systems.faults.originals import Originals, Overwrite, is_linked
@@ -46,7 +47,7 @@ class NamedFiles:
     def __init__(self, directory: Path, patterns: Sequence[str]) -> None:
         """Select the node's data files by the globs ``patterns``, relative to ``directory``."""
         self._directory = directory.resolve()
-        self._patterns = tuple(patterns)
+        self.patterns: Final = tuple(patterns)
         self._before: dict[Path, int] = {}
         self._modified: dict[Path, int] = {}
         self.originals: Final = Originals(self._directory, (OUTPUT,))
@@ -120,15 +121,18 @@ class NamedFiles:
         self.originals.empty_directory()
         return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
 
-    def tear(self, rng: random.Random) -> Evidence:
+    def tear(self, rng: random.Random, among: Collection[Path] | None = None) -> Evidence:
         """Simulate a torn write: append a partial record to the most recently modified file.
 
         The appended bytes are a copy of the first bytes that the node wrote to the file in this
-        run, because those are known to start a record.
+        run, because those are known to start a record.  If ``among`` is given, these are the files
+        that the node had open for writing, and no other is taken for a log.
         """
-        found = self.find()
-        if not found:
+        if not (found := self.find()):
             return self._nothing()
+        if not (found := [path for path in found if among is None or path in among]):
+            why = "the node had no file open for writing; name its logs in System.target_files"
+            return Evidence(f"did not tear a write: {why}", effect=False)
         path = max(found, key=lambda path: path.stat().st_mtime_ns)
         name, size = path.relative_to(self._directory), path.stat().st_size
         if _is_preallocated(path):
@@ -143,7 +147,8 @@ class NamedFiles:
             part = file.read(rng.randint(1, TORN_MAX))
             file.seek(0, os.SEEK_END)
             file.write(part)
-        return Evidence(f"left {len(part)} bytes of an unfinished write at the end of {name}", True)
+        torn = format_count(len(part), "byte")
+        return Evidence(f"left {torn} of an unfinished write at the end of {name}", True)
 
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.
@@ -151,7 +156,7 @@ class NamedFiles:
         The node's output is left out, and so is a file that is reached through a link, since it may
         be somebody else's.
         """
-        patterns = (anywhere(glob),) if glob else self._patterns
+        patterns = (anywhere(glob),) if glob else self.patterns
         below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
         matching = {path for each in below for path in self._directory.glob(each)}
         node_files = matching - {self._directory / OUTPUT}
@@ -191,7 +196,7 @@ class NamedFiles:
         return f"{path.relative_to(self._directory)} ({_size(path):,} bytes)"
 
     def _nothing(self, glob: str = "") -> Evidence:
-        patterns = " or ".join(map(repr, (glob,) if glob else self._patterns))
+        patterns = " or ".join(map(repr, (glob,) if glob else self.patterns))
         return Evidence(
             f"damaged nothing: the node has not written to any file in {self._directory} that"
             f" matches {patterns} (links are not followed)",

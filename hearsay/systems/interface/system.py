@@ -117,6 +117,8 @@ class System(abc.ABC):
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  Power losses and damage hit only these.  By default they are
             all files in the directory, except ``server.log``.
+        target_files: Globs for those of ``files`` at which crashes, torn writes and damage aim,
+            such as a write-ahead log; by default all.  Power losses still hit all ``files``.
         syncs_directories: True if your system syncs a directory before it relies on a file's
             creation, renaming or deletion there.  A power loss then undoes those that it has not
             synced; by default they all survive.
@@ -169,6 +171,7 @@ class System(abc.ABC):
     log_events: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ("**/*",)
+    target_files: Sequence[str] = ()
     syncs_directories: bool = False
     tolerates_damage: bool = False
     messages: Literal["lines", "grpc"] | Multiplexed | None = None

@@ -33,6 +33,7 @@ from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.processes import SystemRunner
 from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.systems.test_launcher import LISTENS, run_of
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
@@ -191,3 +192,17 @@ def test_a_run_catches_a_store_without_checksums(
         *("--time", "6", "--seed", "1", "--store", tmp_path),
     )
     assert (done.returncode, said in done.stdout) == (code, True), done
+
+
+@pytest.mark.parametrize("opens_log", [True, False])
+async def test_tear_spares_a_finished_file_unless_files_are_named(
+    tmp_path: Path, opens_log: bool
+) -> None:
+    log = "log = open('log', 'ab', 0); log.write(b'entry')\n" * opens_log
+    state = "import os; open('state', 'w').write('29'); os.utime('state', (2e9, 2e9))\n"
+    system, _ = run_of(f"{log}{state}read = open('state')\n{LISTENS}", tmp_path)
+    async with system:
+        did = await system.tear_log(system.nodes[0])
+    assert did.effect is opens_log
+    assert did.words.endswith("at the end of log" if opens_log else "System.target_files")
+    assert (tmp_path / "nodes" / "n0" / "state").read_text() == "29"

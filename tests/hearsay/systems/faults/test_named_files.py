@@ -72,7 +72,8 @@ def test_an_unfinished_write_is_left_at_the_end_and_nothing_is_lost(log: Path, n
     assert part
     assert TEXT.startswith(part)
     assert did.effect
-    assert did.words == f"left {len(part)} bytes of an unfinished write at the end of wal/0.wal"
+    assert did.words.startswith(f"left {len(part)} byte")
+    assert did.words.endswith(" of an unfinished write at the end of wal/0.wal")
 
 
 def test_a_running_node_may_remove_a_file_meanwhile(
