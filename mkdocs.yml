@@ -49,6 +49,7 @@ nav:
   - Start here: index.md
   - Tutorial: tutorial.md
   - Testing your own system: your-own-system.md
+  - Invariants of a replicated log: invariants.md
   - Databases:
       - Overview: databases/index.md
       - databases/yours.md

@@ -147,6 +147,19 @@ class Observations:
         return f"left out: {reasons}" if reasons else ""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scope:
+    """Which of its invariants a checker had the evidence for.
+
+    Attributes:
+        checked: Their names.
+        unchecked: For the name of each other invariant, the evidence that it would need.
+    """
+
+    checked: tuple[str, ...]
+    unchecked: dict[str, str] = field(hash=False)
+
+
 @dataclass(frozen=True, slots=True)
 class Valid:
     """The verdict that something was observed, and that nothing is wrong with it.
@@ -157,6 +170,7 @@ class Valid:
 
     observed: Observations
     note: str = ""
+    scope: Scope | None = None
 
     def __post_init__(self) -> None:
         assert self.observed.used > 0, "a valid verdict needs at least one observation"
@@ -175,6 +189,7 @@ class Invalid:
     note: str = ""
     more: int = 0
     loss: str = ""
+    scope: Scope | None = None
 
     def __post_init__(self) -> None:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"

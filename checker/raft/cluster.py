@@ -12,7 +12,8 @@ from typing import Final
 
 from hearsay.checker.raft.chain import EMPTY
 from hearsay.checker.raft.completeness import Completeness, Gap, TermPrefix, add_longest
-from hearsay.checker.raft.findings import Invariant, Sighting, Violations
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, who
+from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.membership import ReportedMemberships
 from hearsay.checker.raft.prefix import (
     Prefix,
@@ -23,8 +24,7 @@ from hearsay.checker.raft.prefix import (
     holds,
     side_by_side,
 )
-from hearsay.checker.two_logs import LabelledLog, two_logs
-from hearsay.histories.cluster.trace import Answered, Applied
+from hearsay.histories.cluster.trace import Answered
 
 BEFORE_ALL_TERMS: Final = -1
 """A term below all real ones: the term in which the empty log counts as committed."""
@@ -47,18 +47,18 @@ class Election:
 
 
 class Cluster:
-    """The facts that all nodes must agree on, and the checks between nodes."""
+    """The checks between nodes that need complete traces; ``ledger`` does the others."""
 
-    def __init__(self, findings: Violations) -> None:
+    def __init__(self, ledger: Ledger) -> None:
+        findings = ledger.findings
+        self.ledger = ledger
         self.root = empty_log()
         self.root.commit_term = BEFORE_ALL_TERMS
-        self.leaders: dict[int, Sighting] = {}
+        self.leaders = ledger.leaders
         self.committed = self.root
         self._committed_seen: Sighting | None = None
         self._findings = findings
         self._entries: dict[tuple[int, int], Prefix] = {}
-        self._applied: dict[int, Sighting] = {}
-        self._also_applied: dict[tuple[int, int, int], Sighting] = {}
         self._commits = Completeness(self.root)
         self.memberships = ReportedMemberships(findings)
         self._elections: dict[int, list[Election]] = {}
@@ -103,14 +103,7 @@ class Cluster:
         ``log`` is the leader's log at its election, or ``None`` if that is unknown.
         """
         self._elections.setdefault(term, []).append(Election(here.node, voters, here))
-        first = self.leaders.setdefault(term, here)
-        if first.node != here.node:
-            self._findings.report(
-                Invariant.ELECTION_SAFETY,
-                f"{first.node} and {here.node} were both leader of term {term}",
-                first,
-                here,
-            )
+        self.ledger.record_leader(term, here)
         if log is not None:
             self._report_lost_commit(self._commits.record_election(term, log, here))
             self._report_lost_answer(self._acknowledged.record_election(term, log, here))
@@ -136,10 +129,10 @@ class Cluster:
                 differs = common(other, prefix).index + 1
                 self._findings.report(
                     Invariant.LOG_MATCHING,
-                    f"{_who(other.seen, here)} had different entries of term {term} at index"
+                    f"{who(other.seen, here)} had different entries of term {term} at index"
                     f" {prefix.index}"
                     if differs == prefix.index
-                    else f"{_who(other.seen, here)} both had an entry {prefix.index} of term"
+                    else f"{who(other.seen, here)} both had an entry {prefix.index} of term"
                     f" {term}, but their logs before it differ, from entry {differs} on",
                     other.seen,
                     here,
@@ -165,7 +158,7 @@ class Cluster:
         if first_image != image:
             self._findings.report(
                 Invariant.SNAPSHOT,
-                f"{_who(first, here)} had different snapshots of the same log up to index"
+                f"{who(first, here)} had different snapshots of the same log up to index"
                 f" {log.index} of term {log.term}",
                 first,
                 here,
@@ -233,50 +226,6 @@ class Cluster:
             dropped.truncated_term, dropped.truncated_seen = last_term, here
         if dropped.commit_term is not None and dropped.commit_term <= last_term:
             self._report_truncated(dropped)
-
-    def record_apply(self, event: Applied, here: Sighting) -> None:
-        """Check that nodes apply the same entry at each index, with the same result."""
-        first = self._applied.setdefault(event.index, here)
-        known = first.event
-        assert isinstance(known, Applied)
-        if (known.term, known.digest) != (event.term, event.digest):
-            self._findings.report(
-                Invariant.STATE_MACHINE_SAFETY,
-                f"{_who(first, here)} applied different entries at index {event.index}"
-                + (
-                    f", both of term {event.term}"
-                    if event.term == known.term
-                    else f": one of term {known.term}, one of term {event.term}"
-                ),
-                first,
-                here,
-                logs=two_logs(self._applied_up_to(first), self._applied_up_to(here), event.index),
-            )
-            # Nodes that applied this other entry must still agree on its result.
-            entry = (event.index, event.term, event.digest)
-            first = self._also_applied.setdefault(entry, here)
-            known = first.event
-            assert isinstance(known, Applied)
-        if known.result_digest != event.result_digest:
-            self._findings.report(
-                Invariant.DETERMINISM,
-                f"{_who(first, here)} applied the same entry {event.index} of term"
-                f" {event.term} with different results",
-                first,
-                here,
-            )
-
-    def _applied_up_to(self, last: Sighting) -> LabelledLog:
-        """Return the entry that ``last`` applied, after those on which all nodes have agreed."""
-        event = last.event
-        assert isinstance(event, Applied)
-
-        def entry_at(index: int) -> Applied | None:
-            seen = self._applied.get(index) if index < event.index else None
-            before = seen.event if seen and isinstance(seen.event, Applied) else None
-            return event if index == event.index else before
-
-        return f"{last.node}, applied", entry_at
 
     def record_acknowledgement(
         self, term: int, log: Prefix, event: Answered, here: Sighting
@@ -492,7 +441,7 @@ class Cluster:
         assert seen is not None, "two committed logs diverge, but the earlier commit is unknown"
         self._findings.report(
             Invariant.COMMITTED_AGREE,
-            f"{_who(seen, here)} committed logs that diverge at entry"
+            f"{who(seen, here)} committed logs that diverge at entry"
             f" {common(longest, log).index + 1}",
             seen,
             here,
@@ -550,9 +499,3 @@ class Cluster:
 
 def _entries(first: int, last: int) -> str:
     return f"entry {last}" if first == last else f"entries {first} to {last}"
-
-
-def _who(first: Sighting, second: Sighting) -> str:
-    if first.node == second.node:
-        return f"{first.node}, at two different times,"
-    return f"{first.node} and {second.node}"

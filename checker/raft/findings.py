@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, replace
 from enum import Enum
+from typing import Final, Protocol
 
 from hearsay.checker.two_logs import TwoLogs
-from hearsay.checker.verdict import Anomaly
+from hearsay.checker.verdict import Anomaly, Scope
 from hearsay.histories.cluster.trace import Answered, Applied, Booted, Committed, NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
 
@@ -58,6 +59,40 @@ class Invariant(Enum):
         return self.value[1]
 
 
+NEEDS: Final = {
+    Invariant.ELECTION_SAFETY: "roles with terms (status, or role_changed events)",
+    Invariant.TERMS: "terms (status, or events that have them)",
+    Invariant.DETERMINISM: "applied indexes with digests (status, or applied events with results)",
+    Invariant.LOG_MATCHING: "entries with terms (log, or appended events)",
+    **dict.fromkeys(
+        (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT),
+        "entries and commits (log and status, or appended and committed events)",
+    ),
+    Invariant.STATE_MACHINE_SAFETY: "applied events with digests",
+}
+"""The least evidence that decides each invariant; the others need ``COMPLETE``."""
+
+COMPLETE: Final = "complete traces"
+
+
+class Witness(Protocol):
+    """An event or a poll that shows a fact; ``str`` gives its line in a proof."""
+
+    @property
+    def node(self) -> str: ...
+
+    @property
+    def at(self) -> int | None:
+        """Return its time in nanoseconds, if it has one."""
+
+
+def who(first: Witness, second: Witness) -> str:
+    """Name the nodes of two witnesses, as the subject of a sentence."""
+    if first.node == second.node:
+        return f"{first.node}, at two different times,"
+    return f"{first.node} and {second.node}"
+
+
 @dataclass(frozen=True, slots=True)
 class Sighting:
     """One event of a node's trace; ``line`` is its position in that trace, counted from 1."""
@@ -65,6 +100,10 @@ class Sighting:
     node: str
     line: int
     event: NodeEvent
+
+    @property
+    def at(self) -> int | None:
+        return self.event.at
 
     def __str__(self) -> str:
         event = self.event
@@ -89,16 +128,20 @@ class _Finding:
     """The first violation of an invariant; ``seen_on`` counts all of its violations, per node."""
 
     explanation: str
-    sightings: tuple[Sighting, ...]
-    blamed: Sighting | None
+    sightings: tuple[Witness, ...]
+    blamed: Witness | None
     seen_on: Counter[str]
     logs: TwoLogs | None
 
 
 class Violations:
-    """The violations found so far: for each invariant, the first violation and a count."""
+    """The violations found so far: for each invariant, the first violation and a count.
+
+    Whoever has had the evidence to check an invariant adds it to ``checked``.
+    """
 
     def __init__(self) -> None:
+        self.checked: set[Invariant] = set()
         self._found: dict[Invariant, _Finding] = {}
 
     def __bool__(self) -> bool:
@@ -108,8 +151,8 @@ class Violations:
         self,
         invariant: Invariant,
         explanation: str,
-        *sightings: Sighting | None,
-        blamed: Sighting | None = None,
+        *sightings: Witness | None,
+        blamed: Witness | None = None,
         logs: TwoLogs | None = None,
     ) -> None:
         """Record a violation; ``sightings`` are the events that prove it, the decisive one last.
@@ -134,7 +177,8 @@ class Violations:
         for found in self._found.values():
             for seen in found.sightings:
                 if (
-                    isinstance(seen.event, Committed | Applied | Answered)
+                    isinstance(seen, Sighting)
+                    and isinstance(seen.event, Committed | Applied | Answered)
                     and seen.node == wrong.node
                     and seen.line >= wrong.line
                     and seen.event.term == wrong.event.term
@@ -144,11 +188,22 @@ class Violations:
 
     def copy(self) -> Violations:
         other = Violations()
+        other.checked = set(self.checked)
         other._found = {
             invariant: replace(found, seen_on=found.seen_on.copy())
             for invariant, found in self._found.items()
         }
         return other
+
+    def scope(self) -> Scope:
+        """Return which invariants were checked, and what each of the others would need."""
+        checked = self.checked | self._found.keys()
+        return Scope(
+            checked=tuple(each.kind for each in Invariant if each in checked),
+            unchecked={
+                each.kind: NEEDS.get(each, COMPLETE) for each in Invariant if each not in checked
+            },
+        )
 
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return one anomaly per violated invariant, in the order of the enum ``Invariant``."""
@@ -165,6 +220,7 @@ def _anomaly(invariant: Invariant, finding: _Finding) -> Anomaly:
         nodes = ", ".join(f"{node}: {times:,}" for node, times in sorted(finding.seen_on.items()))
         details.append(f"found {count:,} times ({nodes}); this is the first")
     shown = finding.sightings if finding.blamed is None else (finding.blamed,)
+    times = [sighting.at for sighting in shown if sighting.at is not None]
     return Anomaly(
         kind=invariant.kind,
         source=invariant.source,
@@ -172,7 +228,7 @@ def _anomaly(invariant: Invariant, finding: _Finding) -> Anomaly:
         explanation=finding.explanation,
         details=tuple(details),
         logs=finding.logs,
-        since=min((sighting.event.at for sighting in shown), default=None),
-        at=max((sighting.event.at for sighting in shown), default=None),
+        since=min(times, default=None),
+        at=max(times, default=None),
         nodes=tuple(dict.fromkeys(sighting.node for sighting in shown)),
     )

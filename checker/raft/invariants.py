@@ -1,18 +1,50 @@
-"""Judge a finished run by the traces of its nodes."""
+"""Judge a finished run by whatever evidence its nodes gave: traces, polls or both."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import repeat
-from typing import Final
+from typing import Final, TypeAlias
 
 from hearsay.checker.base import Budget
+from hearsay.checker.raft.findings import Violations, Witness
+from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict
+from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Valid, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.quantities import counted_phrase
 
 _EVENTS_PER_LOOK: Final = 4_096
+
+
+Source: TypeAlias = Callable[[Ledger], Observations]
+"""A function that enters the facts of some evidence in a ledger, and says what it has used.
+
+It reports what one node alone shows to ``ledger.findings``, and calls ``ledger.finish``.
+"""
+
+
+def check_invariants(sources: Iterable[Source]) -> Verdict | None:
+    """Check each invariant for which the ``sources`` have evidence.
+
+    Returns:
+        ``Invalid`` or ``Valid``, whose ``scope`` says which invariants these were; ``None`` if
+        there was evidence for none.
+    """
+    findings = Violations()
+    leaders: dict[int, Witness] = {}
+    seen = [source(Ledger(findings, leaders)) for source in sources]
+    if findings:
+        return Invalid(findings.anomalies(), scope=findings.scope())
+    if not findings.checked:
+        return None
+    seen = [each for each in seen if each.used]
+    observed = Observations(
+        used=sum(each.used for each in seen), what=", ".join(each.what for each in seen)
+    )
+    note = ", ".join(counted_phrase(each.used, each.what) for each in seen)
+    return Valid(observed, note, findings.scope())
 
 
 def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -> Verdict:

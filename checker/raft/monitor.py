@@ -9,6 +9,7 @@ from hearsay.checker.raft.ballot import Ballot
 from hearsay.checker.raft.chain import OutOfRange
 from hearsay.checker.raft.cluster import Cluster, TraceEvidence
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
+from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.prefix import Prefix
 from hearsay.checker.raft.replica import Replica
 from hearsay.checker.verdict import (
@@ -17,8 +18,8 @@ from hearsay.checker.verdict import (
     Inconclusive,
     Invalid,
     Observations,
+    Valid,
     Verdict,
-    conclude,
 )
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -64,9 +65,11 @@ class RaftMonitor:
     Cost: O(log n) per event, well under 1 kB for each distinct log entry.
     """
 
-    def __init__(self) -> None:
-        self._findings = Violations()
-        self._cluster = Cluster(self._findings)
+    def __init__(self, ledger: Ledger | None = None) -> None:
+        ledger = ledger or Ledger(Violations(), {})
+        self._findings = ledger.findings
+        self._findings.checked.update(Invariant)
+        self._cluster = Cluster(ledger)
         self._nodes: dict[str, _Node] = {}
         self._events = 0
         self._waiting: list[_Node] = []
@@ -99,7 +102,7 @@ class RaftMonitor:
                 waiting.report_unknown_snapshot(findings)
         self._cluster.finish(evidence, findings)
         if findings:
-            return Invalid(findings.anomalies())
+            return Invalid(findings.anomalies(), scope=findings.scope())
         silent = sorted(evidence.silent)
         if not self._events:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "the traces have no events")
@@ -114,12 +117,12 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "no leader was ever elected")
         if not cluster.committed.index:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
-        return conclude(
-            (),
+        return Valid(
             Observations(used=self._events, what="node events"),
-            f"{format_count(len(self._nodes), 'node')},"
+            f"{format_count(self._events, 'node event')}; {format_count(len(self._nodes), 'node')},"
             f" {format_count(cluster.committed.index, 'entry')} committed,"
             f" terms with a leader: {len(cluster.leaders):,}",
+            findings.scope(),
         )
 
     def _evidence(self) -> TraceEvidence:

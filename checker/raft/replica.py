@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import deque
 
 from hearsay.checker.raft.cluster import Cluster
-from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, Witness, is_wiped
+from hearsay.checker.raft.ledger import Entry
 from hearsay.checker.raft.membership import Electorate
 from hearsay.checker.raft.prefix import Prefix, common, cut, holds, side_by_side
 from hearsay.histories.cluster.trace import (
@@ -422,7 +423,8 @@ class Replica:
         self._cluster.record_decision(term, prefix, here, voters=self.voters, own_disk=own_disk)
 
     def record_apply(self, event: Applied, here: Sighting) -> None:
-        self._cluster.record_apply(event, here)
+        entry = Entry(event.index, event.term, event.digest, here)
+        self._cluster.ledger.record_apply(entry, event.result_digest)
         if event.index != self._applied + 1:
             self._report(
                 Invariant.STATE_MACHINE_SAFETY,
@@ -498,7 +500,7 @@ class Replica:
         self,
         invariant: Invariant,
         explanation: str,
-        *seen: Sighting | None,
+        *seen: Witness | None,
         after: Prefix | None = None,
     ) -> None:
         """Report a violation and blame the last event in ``seen``; the others are only context.

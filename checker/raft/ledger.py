@@ -1,0 +1,255 @@
+"""Compare what nodes are known to have done, however little that is and whenever it was seen.
+
+Traces and polls are both boiled down to *facts* that stay true: n0 led term 3, some log had this
+entry, that entry is committed.  The order in which facts arrive does not matter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from hearsay.checker.raft.findings import Invariant, Violations, Witness, who
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """What ``seen`` shows of the log entry at ``index``; ``None`` stands for what it does not."""
+
+    index: int
+    term: int | None
+    digest: int | str | None
+    seen: Witness
+
+    def __str__(self) -> str:
+        return f"entry {self.index}" + ("" if self.term is None else f" of term {self.term}")
+
+    def contradicts(self, other: Entry) -> bool:
+        """Return whether the two cannot be the same entry."""
+        return _differ(self.term, other.term) or _differ(self.digest, other.digest)
+
+
+@dataclass(frozen=True, slots=True)
+class _LeaderLog:
+    """The leader of ``term`` had nothing from earlier terms after ``last``."""
+
+    term: int
+    last: Entry
+    seen: Witness
+
+
+class Ledger:
+    """The facts from one source, and the checks between them.
+
+    Each method notes in ``findings`` which invariants it had evidence for.  Digests of different
+    sources need not be comparable, so each source has its own ledger; they share ``leaders``.
+    """
+
+    def __init__(self, findings: Violations, leaders: dict[int, Witness]) -> None:
+        self.findings = findings
+        self.leaders = leaders
+        self._entries: dict[tuple[int, int | None], Entry] = {}
+        self._before: dict[tuple[int, int | None], tuple[Entry, Entry]] = {}
+        self._first_of_term: dict[int, Entry] = {}
+        self._committed: dict[int, Entry] = {}
+        self._dated: dict[int, Entry] = {}
+        """For each term, the last entry that is known to have been committed by then."""
+        self._undated: dict[int, Entry] = {}
+        """For each term, its last entry that was committed, nobody knows in which term."""
+        self._leader_logs: list[_LeaderLog] = []
+        self._applied: dict[int, Entry] = {}
+        self._results: dict[tuple[object, ...], tuple[int | str, Witness]] = {}
+        self._states: dict[int, tuple[int | str, Witness]] = {}
+
+    def record_leader(self, term: int, here: Witness) -> None:
+        """Record that ``here.node`` led ``term``."""
+        self.findings.checked.add(Invariant.ELECTION_SAFETY)
+        first = self.leaders.setdefault(term, here)
+        if first.node != here.node:
+            self.findings.report(
+                Invariant.ELECTION_SAFETY,
+                f"{first.node} and {here.node} were both leader of term {term}",
+                first,
+                here,
+            )
+
+    def record_entry(self, entry: Entry, before: Entry | None) -> None:
+        """Record that a log had ``entry``, right after ``before`` if that is known.
+
+        Log matching follows by induction, if equal indexes and terms always come with equal digests
+        and with equal terms before them.
+        """
+        if entry.term is None:
+            return
+        place = (entry.index, entry.term)
+        if entry.index <= self._first_of_term.setdefault(entry.term, entry).index:
+            self._first_of_term[entry.term] = entry
+        if entry.digest is not None:
+            self.findings.checked.add(Invariant.LOG_MATCHING)
+            other = self._entries.setdefault(place, entry)
+            if other.contradicts(entry):
+                self.findings.report(
+                    Invariant.LOG_MATCHING,
+                    f"{who(other.seen, entry.seen)} had different entries of term {entry.term} at"
+                    f" index {entry.index}",
+                    other.seen,
+                    entry.seen,
+                )
+        if before is not None and before.term is not None:
+            self.findings.checked.add(Invariant.LOG_MATCHING)
+            other_before, other = self._before.setdefault(place, (before, entry))
+            if other_before.term != before.term:
+                self.findings.report(
+                    Invariant.LOG_MATCHING,
+                    f"{who(other.seen, entry.seen)} both had an {entry}, but the entry before it is"
+                    f" of term {other_before.term} in one log and of term {before.term} in the"
+                    " other",
+                    other.seen,
+                    entry.seen,
+                )
+
+    def record_commit(self, entry: Entry, by_term: int | None = None) -> None:
+        """Record that ``entry`` is committed: in ``by_term`` or earlier, if that is known."""
+        if by_term is not None:
+            _keep_last(self._dated, by_term, entry)
+        if entry.term is not None:
+            _keep_last(self._undated, entry.term, entry)
+        elif entry.digest is None:
+            return
+        self.findings.checked.add(Invariant.COMMITTED_AGREE)
+        if other := _contradicted(self._committed, entry):
+            self.findings.report(
+                Invariant.COMMITTED_AGREE,
+                f"{who(other.seen, entry.seen)} committed {_different(other, entry)}",
+                other.seen,
+                entry.seen,
+            )
+
+    def record_leader_log(self, term: int, last: Entry, here: Witness) -> None:
+        """Record that the log of the leader of ``term`` ended with ``last``, while it led.
+
+        The entries before ``last`` are those that ``record_entry`` has been told of.
+        """
+        self._leader_logs.append(_LeaderLog(term, last, here))
+
+    def record_apply(self, entry: Entry, result: int | str | None) -> None:
+        """Record that a node applied ``entry``; ``result`` is a digest of what came of it."""
+        here = entry.seen
+        if entry.term is not None or entry.digest is not None:
+            self.findings.checked.add(Invariant.STATE_MACHINE_SAFETY)
+        if other := _contradicted(self._applied, entry):
+            self.findings.report(
+                Invariant.STATE_MACHINE_SAFETY,
+                f"{who(other.seen, here)} applied {_different(other, entry)}",
+                other.seen,
+                here,
+            )
+        if result is None:
+            return
+        self.findings.checked.add(Invariant.DETERMINISM)
+        # Nodes that applied another entry than the first must still agree on its result.
+        which = (entry.index, entry.term, entry.digest) if other else (entry.index,)
+        known, first = self._results.setdefault(which, (result, here))
+        if known != result:
+            self.findings.report(
+                Invariant.DETERMINISM,
+                f"{who(first, here)} applied the same {entry} with different results",
+                first,
+                here,
+            )
+
+    def record_state(self, index: int, digest: int | str, here: Witness) -> None:
+        """Record the digest of a node's state when it had applied the log up to ``index``."""
+        self.findings.checked.add(Invariant.DETERMINISM)
+        known, first = self._states.setdefault(index, (digest, here))
+        if known != digest:
+            self.findings.report(
+                Invariant.DETERMINISM,
+                f"{who(first, here)} had different states after applying entry {index}",
+                first,
+                here,
+            )
+
+    def finish(self, *, knows_all_terms: bool = False) -> None:
+        """Check leader completeness; call this once, after the last fact.
+
+        A leader may lack an older entry that only a later leader commits (Figure 8 of the paper).
+        So a commit without a date binds a leader only if all later leaders lack the entry, too,
+        which can be told only if the ledger ``knows_all_terms`` that had a leader.
+        """
+        logs = sorted((*self._leader_logs, *self._logs_by_entries()), key=lambda log: log.term)
+        terms = self.leaders.keys() | self._first_of_term.keys()
+        undated = self._undated if knows_all_terms else {}
+        if logs and (self._dated or undated):
+            self.findings.checked.add(Invariant.LEADER_COMPLETENESS)
+        for log in logs:
+            if (entry := _last_before(self._dated, log.term)) and self._lacks(log, entry):
+                self._report_gap(log, entry)
+            elif (entry := _last_before(undated, log.term)) and self._lacks(log, entry):
+                later = [each for each in logs if each.term > log.term]
+                lacking = {each.term for each in later if self._lacks(each, entry)}
+                if all(term <= log.term or term in lacking for term in terms):
+                    self._report_gap(log, entry)
+
+    def _logs_by_entries(self) -> Iterable[_LeaderLog]:
+        """Yield what each term's first entry tells of the log of the leader that created it."""
+        for term, first in self._first_of_term.items():
+            unknown = Entry(first.index - 1, None, None, first.seen)
+            before, _ = self._before.get((first.index, term), (unknown, first))
+            yield _LeaderLog(term, before, first.seen)
+
+    def _lacks(self, log: _LeaderLog, entry: Entry) -> bool:
+        """Return whether ``log`` certainly lacks ``entry``."""
+        own = log.last
+        while own.index > entry.index and (link := self._before.get((own.index, own.term))):
+            own = link[0]
+        if own.index < entry.index or (own.index == entry.index and own.contradicts(entry)):
+            return True
+        return own.term is not None and entry.term is not None and own.term < entry.term
+
+    def _report_gap(self, log: _LeaderLog, entry: Entry) -> None:
+        elected = self.leaders.get(log.term)
+        leader = f"{elected.node} was" if elected else "a node was"
+        self.findings.report(
+            Invariant.LEADER_COMPLETENESS,
+            f"{leader} leader of term {log.term} without {entry}, which {entry.seen.node} knew to"
+            " be committed in an earlier term",
+            entry.seen,
+            log.seen,
+            blamed=elected or log.seen,
+        )
+
+
+def _differ(one: object, other: object) -> bool:
+    return one is not None and other is not None and one != other
+
+
+def _contradicted(known: dict[int, Entry], entry: Entry) -> Entry | None:
+    """Return what ``known`` has at the entry's index, if that differs; else add to it."""
+    first = known.setdefault(entry.index, entry)
+    if first.contradicts(entry):
+        return first
+    if first.digest is None and entry.digest is not None:
+        known[entry.index] = replace(entry, term=first.term if entry.term is None else entry.term)
+    elif first.term is None and entry.term is not None:
+        known[entry.index] = replace(entry, digest=first.digest)
+    return None
+
+
+def _different(one: Entry, other: Entry) -> str:
+    said = f"different entries at index {one.index}"
+    if one.term is None or other.term is None:
+        return said
+    if one.term == other.term:
+        return f"{said}, both of term {one.term}"
+    return f"{said}: one of term {one.term}, one of term {other.term}"
+
+
+def _keep_last(by_term: dict[int, Entry], term: int, entry: Entry) -> None:
+    if entry.index > by_term.setdefault(term, entry).index:
+        by_term[term] = entry
+
+
+def _last_before(by_term: dict[int, Entry], term: int) -> Entry | None:
+    earlier = (entry for each, entry in by_term.items() if each < term)
+    return max(earlier, key=lambda entry: entry.index, default=None)
