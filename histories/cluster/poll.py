@@ -6,7 +6,9 @@ in which it was asked, and never overlap; those of different nodes are not simul
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import Struct
@@ -80,8 +82,9 @@ class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
     """A node's log, as its difference from the node's previous ``LogPoll``, of whichever life.
 
     The log consists of the previous log's entries with indexes in ``range(*kept)``, and then
-    ``added``.  Its indexes are consecutive, and may begin anywhere: after a snapshot, say.  If the
-    system has a status, that is asked right before and right after the log.
+    ``added``.  Its indexes ascend.  They may begin anywhere (after a snapshot, say), and may leap,
+    as ZAB's zxids and an oplog's timestamps do.  If the system has a status, that is asked right
+    before and right after the log.
     """
 
     kept: tuple[int, int]
@@ -89,8 +92,7 @@ class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
 
     def log(self, previous: Sequence[LogEntry]) -> list[LogEntry]:
         """Return the whole log, given the one of the node's previous ``LogPoll``."""
-        first = previous[0].index if previous else 0
-        return [*previous[self.kept[0] - first : self.kept[1] - first], *self.added]
+        return [*between(previous, *self.kept), *self.added]
 
 
 NodePoll: TypeAlias = StatusPoll | LogPoll
@@ -100,12 +102,17 @@ def difference(
     previous: Sequence[LogEntry], log: Sequence[LogEntry]
 ) -> tuple[tuple[int, int], tuple[LogEntry, ...]]:
     """Return ``kept`` and ``added`` of the ``LogPoll`` that turns ``previous`` into ``log``."""
-    if not log or not previous or log[0].index < previous[0].index:
-        return (0, 0), tuple(log)
-    first = log[0].index
+    if not log:
+        return (0, 0), ()
     same = 0
-    for old, new in zip(previous[first - previous[0].index :], log, strict=False):
+    for old, new in zip(between(previous, log[0].index, log[-1].index + 1), log, strict=False):
         if old != new:
             break
         same += 1
-    return (first, first + same), tuple(log[same:])
+    return (log[0].index, log[same - 1].index + 1) if same else (0, 0), tuple(log[same:])
+
+
+def between(log: Sequence[LogEntry], start: int, stop: int) -> Sequence[LogEntry]:
+    """Return the entries of ``log`` whose indexes are in ``range(start, stop)``."""
+    index = attrgetter("index")
+    return log[bisect_left(log, start, key=index) : bisect_left(log, stop, key=index)]
