@@ -55,9 +55,9 @@ def test_the_schedule_on_the_page_is_one() -> None:
 
 
 def test_every_condition_of_a_link_stands_on_the_page_with_its_fields() -> None:
-    rows = dict(
-        re.findall(r"^\| `([a-z-]+)` \| (.*?) \|", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
-    )
+    links = PAGE.read_text(encoding="utf-8").partition("\n### Links\n")[2]
+    table = links[links.index("\n|") :].partition("\n\n")[0]
+    rows = dict(re.findall(r"^\| `([a-z-]+)` \| (.*?) \|", table, re.MULTILINE))
     for condition in get_args(Condition):
         fields = [name.removesuffix("_ns") for name in condition.__struct_fields__]
         assert re.findall(r"`(\w+)`", rows[condition.__struct_config__.tag]) == fields
