@@ -193,6 +193,15 @@ def read_trace(path: Path) -> Trace:
     return Trace(tuple(events), None, file)
 
 
+def append_poll(path: Path, poll: NodePoll) -> None:
+    """Add ``poll`` to a file for ``read_polls``, creating it first.  Raises UnwritableHistory."""
+    try:
+        with path.open("ab") as file:
+            file.write(_ENCODER.encode(poll) + b"\n")
+    except OSError as error:
+        raise UnwritableHistory(str(path), error.strerror or str(error)) from error
+
+
 def read_polls(path: Path) -> Iterator[NodePoll]:
     """Yield the polls of a run, one for each line; a torn last line is left out.
 

@@ -185,6 +185,10 @@ class Driver:
         """Return whether the run is over: ``poll`` has returned the effect ``Finished``."""
         return self._phase is Phase.FINISHED
 
+    def next_fault(self) -> int:
+        """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
+        return self._start + self._times.next_due() if self._phase is Phase.MAIN else FOREVER
+
     def place_of_event(self, fault: int) -> NodeId | None:
         """Return the node whose event has fired ``fault``; ``None`` for a fault at a time."""
         cause = self._times.causes.get(fault)

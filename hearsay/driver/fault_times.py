@@ -102,6 +102,10 @@ class FaultTimes:
                 yield number, self._never_fired(number, "before the workload ended")
         self._left.clear()
 
+    def next_due(self) -> int:
+        """Return when the next fault is due, as far as that is known; else ``FOREVER``."""
+        return min((heap[0][0] for heap in (self._timed, self._fired) if heap), default=FOREVER)
+
     def next_times(self) -> Iterator[int]:
         """Yield times among which is the next at which a fault is due or gives up."""
         for heap in (self._timed, self._fired, self._to_arm):

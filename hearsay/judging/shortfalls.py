@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import MAIN_PHASE, Completed, Event, Invoked, Note
+from hearsay.histories.cluster.poll import UNANSWERED
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import SECOND
 from hearsay.histories.quantities import format_count
@@ -39,6 +40,8 @@ class _Call(NamedTuple):
 def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
+    Also repeat the journal's notes about missing polls.
+
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
     marks = [e.time for e in events if isinstance(e, Note) and e.text.startswith(MAIN_PHASE)]
@@ -53,6 +56,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
         *_missed_rate(options, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
         *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.suffered, calls),
+        *(e.text for e in events if isinstance(e, Note) and e.text.startswith(UNANSWERED)),
     ]
 
 

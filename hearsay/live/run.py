@@ -15,7 +15,7 @@ from hearsay.driver.planning import driver_of, left_out
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.cluster.event import Note
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
@@ -97,6 +97,8 @@ async def run_live(
     _allow_many_connections()
     try:
         running = _system(options, chosen, schedule, run, system, clock=clock)
+        running.polling.on_poll = partial(append_poll, run.polls)
+        running.polling.next_fault = driver.next_fault
         await _check_supported(schedule, running)
         opening = opening_of(options, schedule)
         with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
@@ -123,6 +125,9 @@ async def run_live(
                 awaited = {type(step.when) for step in schedule.steps if step.when is not None}
                 running.events.begin(awaited, live.notice)
                 problem = await _interruptible(live)
+                await running.polling.catch_up()
+                for complaint in running.polling.complaints():
+                    journal.write(Note(time=clock.now(), text=complaint))
         running.guarded.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
@@ -159,6 +164,7 @@ async def _await_first_settling(
         EnvironmentFailure: The system did not settle in time.
     """
     has_settled, obstacle, _ = await system.settle(FIRST_SETTLING_MAX_S)
+    await system.polling.catch_up()  # The first fault may aim at the leader.
     system.guarded.check()
     if not has_settled and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(

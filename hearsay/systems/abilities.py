@@ -43,7 +43,7 @@ from hearsay.system_under_test.names import SECOND
 from hearsay.systems.faults.clock_means import CLOCK_MEANS
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
-from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.means import Means
 from hearsay.systems.supervisor.trial import SUPERVISOR
 
@@ -173,8 +173,8 @@ def _unseen(system: System) -> Mapping[type[Trigger], str]:
     """Return why Hearsay cannot see each kind of event that it cannot see in ``system``."""
     name = type(system).__name__
     unseen: dict[type[Trigger], str] = {}
-    if not overrides(system, "leader"):
-        unseen[Leads] = f"{name} needs leader() for that"
+    if not knows_leader(system):
+        unseen[Leads] = f"{name} needs leader() or status() for that"
     if not overrides(system, "command"):
         why = f"{name} runs outside Hearsay, which sees neither its logs nor its files"
         unseen |= {LogsLine: why, ChangesFile: why}

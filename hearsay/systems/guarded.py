@@ -297,7 +297,7 @@ class GuardedSystem:
                 self.on_wrong(self.wrong)
 
     def blame_fault(self, problem: str) -> None:
-        """Do as ``blame`` for a method that injects or undoes a fault; the run gets no verdict."""
+        """Do as ``blame`` for a method of a fault or of the polls; the run gets no verdict."""
         self._is_fault_wrong = True
         self.blame(problem)
 

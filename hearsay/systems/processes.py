@@ -39,13 +39,14 @@ from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import HARNESS, on
 from hearsay.systems.hosts.network import Hosts
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.launching import hand_over, process_of, require_launched
 from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.logs import LogFollower
 from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies
+from hearsay.systems.polling import Polling
 from hearsay.systems.roles import nodes_by_role
 from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import RunClock, deadline_after, pause
@@ -93,7 +94,7 @@ class SystemRunner(Linked, Machines, Operator):
             rng: Makes the random choices of link delays and file damage.
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
-            clock: The run's clock, which stamps the lines of the nodes' logs.
+            clock: The run's clock, which stamps the polls and the lines of the nodes' logs.
             faults: Those that may be injected. Some need means that are set up before nodes start.
 
         Raises:
@@ -101,7 +102,7 @@ class SystemRunner(Linked, Machines, Operator):
         """
         if system.smart_clients:
             contact = Contact.PINNED  # They choose nodes by themselves.
-        if contact is Contact.LEADER and not overrides(system, "leader"):
+        if contact is Contact.LEADER and not knows_leader(system):
             raise BadInput(
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
@@ -125,7 +126,9 @@ class SystemRunner(Linked, Machines, Operator):
         self._services = tuple(system.ports)
         self._clocks = {}
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
-        self.logs: Final = LogFollower(logs, (clock or RunClock()).now)
+        now = (clock or RunClock()).now
+        self.logs: Final = LogFollower(logs, now)
+        self.polling: Final = Polling(self.guarded, now)
         self.events: Final = EventWatch(
             directory, self.logs, self.leader, lambda name: name in self.nodes and self._runs(name)
         )
@@ -173,6 +176,7 @@ class SystemRunner(Linked, Machines, Operator):
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
+        self.polling.close()
         for task in self._watching:
             task.cancel()
         await all_of(points.disarm() for points in self._crashes.values())
@@ -251,6 +255,8 @@ class SystemRunner(Linked, Machines, Operator):
         return self._roles
 
     async def leader(self) -> NodeId | None:
+        if not overrides(self.guarded.system, "leader"):
+            return self.polling.leader()
         named = await self.guarded.leader(self._direct)
         if named and named not in self.nodes:
             self.guarded.blame(
@@ -266,12 +272,14 @@ class SystemRunner(Linked, Machines, Operator):
 
     async def kill(self, node: NodeId) -> None:
         await self._stop_starting(node)
+        self.polling.end(node)
         await self._members[node].kill()
         self._serving.discard(node)
         await self._require_silence(node)
 
     async def terminate(self, node: NodeId) -> None:
         await self._stop_starting(node)
+        self.polling.end(node)
         await self._members[node].terminate()
         self._serving.discard(node)
         await self._require_silence(node)
@@ -419,12 +427,14 @@ class SystemRunner(Linked, Machines, Operator):
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
         if was_down := not member.running:
+            self.polling.end(node)
             if member.process is not None:
                 await member.process.ended()  # Its last exit is judged by what it had suffered.
             if node in self._crashes:
                 await self._crashes[node].disarm()
             self._forget_disk_errors(node)
         await member.start()
+        self.polling.begin(member)
         if member.process is None:
             if was_down:
                 self.events.started(node)

@@ -18,6 +18,9 @@ from hearsay.histories.op import Nanos
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""
 
+UNANSWERED: Final = "polls are missing"
+"""The words that begin a journal's note about a method that gave no answers."""
+
 if TYPE_CHECKING:
     Digest: TypeAlias = int | str | bytes
 else:  # What is stored: JSON cannot tell bytes from text.

@@ -9,7 +9,7 @@ To see acknowledged writes get lost, use --set fsync=off --faults power.
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from typing import Any, Literal
 
@@ -25,6 +25,7 @@ from hearsay import (
     Read,
     Release,
     Send,
+    Status,
     Step,
     System,
     Txn,
@@ -160,13 +161,30 @@ class Etcd(System):
     def ready(self, node: Node) -> None:
         Client(node).read("ready")  # Only a node with a leader can answer.
 
-    def leader(self, nodes: Sequence[Node]) -> Node | None:
-        for node in nodes:
-            with suppress(OSError, HTTPException):
-                status = Client(node).ask("maintenance/status", {})
-                if status.get("leader") == status["header"]["member_id"]:
-                    return node
-        return None
+    def status(self, node: Node) -> Status:
+        with closing(Client(node)) as client:
+            state = client.ask("maintenance/status", {})
+            # That answer has the term of the last applied entry; a new leader's own is higher.
+            client.http.request("GET", "/debug/vars")
+            raft = json.load(client.http.getresponse())["raft.status"]
+        commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
+        return Status(
+            term=raft["term"],
+            role=raft["raftState"],
+            commit_index=raft["commit"],
+            applied_index=applied,
+            # While an entry is being applied, the revision may be ahead of the applied index.
+            digest=int(state["header"]["revision"]) if commit == applied else None,
+        )
+
+    def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
+        with closing(Client(node)) as client:
+            question = {"targetID": client.ask("maintenance/status", {})["header"]["member_id"]}
+        for other in nodes:
+            with suppress(OSError, HTTPException), closing(Client(other)) as client:
+                client.ask("maintenance/transfer-leadership", question)  # Only the leader obeys.
+                return
+        raise HTTPException("no node could hand over the leadership")
 
     @fault
     def defragment(self, node: Node) -> None:

@@ -421,4 +421,10 @@ class System(abc.ABC):
 
 def overrides(system: System, method: str) -> bool:
     """Return whether the class of ``system`` overrides this method of ``System``."""
-    return getattr(type(system), method) is not getattr(System, method)
+    own = getattr(type(system), method)
+    return callable(own) and own is not getattr(System, method)  # "log" may be an option's name.
+
+
+def knows_leader(system: System) -> bool:
+    """Return whether ``system`` has a method that can tell which node leads."""
+    return overrides(system, "leader") or overrides(system, "status")

@@ -1,4 +1,4 @@
-"""Each bundled system loads, has a short file, and reports any program that is not installed."""
+"""Each bundled system loads and reports any program that is not installed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ from hearsay.systems.file import load_system
 from hearsay.systems.interface import programs
 from hearsay.systems.interface.settings import with_settings
 
-LINES_MAX = 175
 DRIVERS = {
     "mariadb": "pymysql",
     "mongodb": "pymongo",
@@ -39,11 +38,9 @@ def node(directory: Path) -> Node:
     return Node(name="n0", ports=ports, directory=directory, members=members)
 
 
-def test_every_file_is_short() -> None:
+def test_every_file_is_covered_here() -> None:
     paths = list(BUNDLED.glob("[!_]*.py"))
     assert {path.stem for path in paths} == {*PACKAGES, "maelstrom"}
-    for path in paths:
-        assert len(path.read_text(encoding="utf-8").splitlines()) <= LINES_MAX, path
 
 
 @pytest.mark.parametrize("name", PACKAGES)

@@ -1,0 +1,267 @@
+"""Ask the nodes of a system for their status and their logs, without holding up the run."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final, TypeVar
+
+from hearsay.histories.cluster.poll import (
+    LEADER,
+    UNANSWERED,
+    LogEntry,
+    LogPoll,
+    NodePoll,
+    Status,
+    StatusPoll,
+    difference,
+)
+from hearsay.histories.op import FOREVER, SECOND, Nanos
+from hearsay.mistakes import Raised, defined_at, mistake_in
+from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.background import in_background
+from hearsay.systems.guarded import QUESTION_MAX_S, GuardedSystem
+from hearsay.systems.interface.system import overrides
+from hearsay.systems.member import Member
+from hearsay.systems.poll_answers import WrongAnswer, log_of, status_of
+from hearsay.wall_clock import pause
+
+Answer = TypeVar("Answer")
+
+INTERVAL_NS: Final = SECOND // 10
+HASTY_INTERVAL_NS: Final = SECOND // 50
+"""The time between two polls of a node, usually and when a fault is about to strike."""
+
+LOG_INTERVAL_NS: Final = SECOND // 2
+LOG_REST: Final = 10
+"""A log is read again only after this many times as long as its last reading took."""
+
+HANGING_MAX: Final = 3
+"""A node is not asked while this many calls of the method for it have not returned."""
+
+CATCHING_UP_MAX_S: Final = 2.0
+DYING_MAX_S: Final = 0.3
+"""The seconds until we know that a node has ended, and so may have broken off its answer."""
+
+
+@dataclass(slots=True)
+class _Life:
+    """The polling of one node from a start to its end.
+
+    Attributes:
+        status: Its answer to the latest question, if it gave one.
+        log_due: When its log is to be read next.
+        waiting: Those who want a round now; each is told when it is over.
+    """
+
+    member: Member
+    number: int
+    status: Status | None = None
+    log_due: int = 0
+    waiting: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
+
+
+class Polling:
+    """Polls each node in a task of its own, if the system has ``status`` or ``log``.
+
+    Attributes:
+        on_poll: Gets every answer.
+        next_fault: Returns the time at which the next fault is due, if that is known.  The nodes
+            are asked right before it, so that no fault has to wait for them.
+    """
+
+    def __init__(self, guarded: GuardedSystem, now: Callable[[], Nanos]) -> None:
+        self.on_poll: Callable[[NodePoll], None] = lambda _: None
+        self.next_fault: Callable[[], int] = lambda: FOREVER
+        self._guarded = guarded
+        self._now = now
+        self._methods = [name for name in ("status", "log") if overrides(guarded.system, name)]
+        self._lives: dict[str, _Life] = {}
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._logs: dict[str, list[LogEntry]] = {}
+        self._calls: dict[tuple[str, str], set[asyncio.Task[object]]] = defaultdict(set)
+        """The calls that have not returned, by method and node."""
+        self._silence = dict.fromkeys(self._methods, "it did not return")
+        """Why each method that has never answered did not."""
+
+    def begin(self, member: Member) -> None:
+        """Poll a node that has started, unless it is polled already."""
+        name = member.node.name
+        if self._methods and name not in self._tasks:
+            number = self._lives[name].number + 1 if name in self._lives else 1
+            self._lives[name] = life = _Life(member, number)
+            self._tasks[name] = in_background(self._follow(life))
+
+    def end(self, node: str) -> None:
+        """Take no more answers from this life of ``node``: its next life might give them."""
+        if node in self._tasks:
+            self._tasks.pop(node).cancel()
+
+    def close(self) -> None:
+        for node in tuple(self._tasks):
+            self.end(node)
+        for calls in self._calls.values():
+            for call in calls:
+                call.cancel()
+
+    def leader(self) -> NodeId | None:
+        """Return the node that last said that it leads the highest term, and ask again soon."""
+        terms = {}
+        for life in self._awake():
+            if life.waiting.empty():
+                life.waiting.put_nowait(asyncio.Event())
+            if life.status is not None and life.status.role == LEADER:
+                terms[NodeId(life.member.node.name)] = life.status.term or 0
+        return max(terms, key=terms.__getitem__, default=None)
+
+    async def catch_up(self) -> None:
+        """Ask every node thoroughly now, but wait no longer than ``CATCHING_UP_MAX_S``.
+
+        It takes three answers to tell that a state stood still while its digest was made.
+        """
+        rounds = []
+        for life in self._awake():
+            life.log_due = 0
+            for _ in range(3):
+                rounds.append(over := asyncio.Event())
+                life.waiting.put_nowait(over)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CATCHING_UP_MAX_S):
+                for over in rounds:
+                    await over.wait()
+
+    def complaints(self) -> Iterator[str]:
+        """Say which methods never answered, or are no longer called because they hang."""
+        for name in self._methods:
+            place = defined_at(getattr(self._guarded.system, name))
+            stuck = [
+                node
+                for (method, node), calls in self._calls.items()
+                if method == name and len(calls) >= HANGING_MAX
+            ]
+            if name in self._silence:
+                yield f"{UNANSWERED}: {name}() never answered ({place}): {self._silence[name]}"
+            elif stuck:
+                yield (
+                    f"{UNANSWERED}: {name}() hangs for {', '.join(stuck)} ({place}); give its"
+                    " requests a time limit"
+                )
+
+    def _awake(self) -> list[_Life]:
+        return [life for node in self._tasks if (life := self._lives[node]).member.is_awake]
+
+    async def _follow(self, life: _Life) -> None:
+        over = asyncio.Event()
+        while True:
+            if life.member.is_awake:
+                await self._round(life)
+            over.set()
+            is_near = abs(self.next_fault() - self._now()) < INTERVAL_NS + HASTY_INTERVAL_NS
+            with suppress(TimeoutError):
+                async with asyncio.timeout((HASTY_INTERVAL_NS if is_near else INTERVAL_NS) / 1e9):
+                    over = await life.waiting.get()
+
+    async def _round(self, life: _Life) -> None:
+        await self._poll_status(life)
+        if "log" in self._methods and self._now() >= life.log_due:
+            await self._poll_log(life)
+            await self._poll_status(life)
+
+    async def _poll_status(self, life: _Life) -> None:
+        if "status" not in self._methods:
+            return
+        node, asked = life.member.node.name, self._now()
+        life.status = status = await self._ask("status", life.member, status_of)
+        if status is not None:
+            now = self._now()
+            self.on_poll(
+                StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)
+            )
+
+    async def _poll_log(self, life: _Life) -> None:
+        node, asked = life.member.node.name, self._now()
+        log = await self._ask("log", life.member, log_of)
+        now = self._now()
+        rest = LOG_REST * (now - asked)
+        life.log_due = now + max(LOG_INTERVAL_NS, rest)
+        if now + rest < (last_chance := self.next_fault() - INTERVAL_NS):
+            life.log_due = min(life.log_due, last_chance)
+        if log is not None:
+            kept, added = difference(self._logs.get(node, ()), log)
+            self._logs[node] = log
+            self.on_poll(
+                LogPoll(
+                    node=node, life=life.number, asked=asked, answered=now, kept=kept, added=added
+                )
+            )
+
+    async def _ask(
+        self, name: str, member: Member, read: Callable[[object], Answer]
+    ) -> Answer | None:
+        """Return the answer of the method ``name``, or ``None``; a mistake in it ends the run."""
+        method = getattr(self._guarded.system, name)
+        try:
+            if (given := await self._call(name, member)) is None:
+                return None
+            # A long log would hold up the proxies.
+            answer = await asyncio.to_thread(read, given) if name == "log" else read(given)
+        except WrongAnswer as wrong:
+            problem = str(mistake_in(method, f"{name}() returned {wrong}"))
+        except Raised as error:
+            if not error.is_mistake:
+                self._explain_silence(name, error.said)
+                return None
+            problem = f"{name}(): {error}"
+        else:
+            self._silence.pop(name, None)
+            return answer
+        await pause(DYING_MAX_S)
+        if member.running:
+            self._guarded.blame_fault(problem)
+        return None
+
+    async def _call(self, name: str, member: Member) -> object:
+        """Return what the method returns in time, or else ``None``.  Raises ``Raised``."""
+        calls = self._calls[name, member.node.name]
+        if len(calls) >= HANGING_MAX:
+            return None
+        method = getattr(self._guarded.system, name)
+        call = asyncio.create_task(self._answer(method, member))
+        calls.add(call)
+        call.add_done_callback(calls.discard)
+        try:
+            await asyncio.wait([call], timeout=QUESTION_MAX_S)
+        finally:
+            if inspect.iscoroutinefunction(method):  # A thread cannot be ended, so it is counted.
+                call.cancel()
+        if not call.done():
+            return None
+        if isinstance(answer := call.result(), Raised):
+            raise answer
+        if answer is None:
+            self._explain_silence(name, "it returned None")
+        return answer
+
+    async def _answer(self, method: Callable[..., object], member: Member) -> object:
+        """Return what ``method`` returns, yields or raises; nobody may wait for it any more."""
+        try:
+            answer = await self._guarded.run(method, member.node)
+            if isinstance(answer, Iterator):
+                return await self._guarded.run(list, answer)
+            if isinstance(answer, AsyncIterator):
+                return await self._guarded.run(_listed, answer)
+        except Raised as error:
+            return error
+        return answer
+
+    def _explain_silence(self, name: str, why: str) -> None:
+        if name in self._silence:
+            self._silence[name] = why
+
+
+async def _listed(entries: AsyncIterator[object]) -> list[object]:
+    return [entry async for entry in entries]
