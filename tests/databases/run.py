@@ -86,6 +86,7 @@ TRIALS: Final = (
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd --faults damage --time 30"),
+    Trial("--system etcd --faults transfer-storm,kill --time 40"),
     Trial(f"{_ETCD_ON_HOSTS} --faults partition,slow,reset,latency,throttle,refuse,half-open"),
     Trial(
         f"{_ETCD_ON_HOSTS} --faults crowd,flapping,non-transitive,slow-partition,slow-close,lossy"

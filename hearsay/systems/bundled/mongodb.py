@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from pymongo import MongoClient
-from pymongo.errors import DuplicateKeyError, PyMongoError, ServerSelectionTimeoutError
+from pymongo.errors import DuplicateKeyError, ServerSelectionTimeoutError
 
 from hearsay import (
     Add,
@@ -22,6 +22,7 @@ from hearsay import (
     Ok,
     Outcome,
     Read,
+    Status,
     System,
     Write,
     find_program,
@@ -114,12 +115,10 @@ class MongoDB(System):
         config = {"_id": "hearsay", "members": members, "settings": settings}
         ask(nodes[0], "replSetInitiate", config)
 
-    def leader(self, nodes: Sequence[Node]) -> Node | None:
-        for node in nodes:
-            with suppress(PyMongoError):
-                if ask(node, "hello", seconds=0.5)["isWritablePrimary"]:
-                    return node
-        return None
+    def status(self, node: Node) -> Status:
+        state = ask(node, "replSetGetStatus", seconds=1)
+        role = "primary" if state["myState"] == 1 else "secondary"
+        return Status(term=max(0, state.get("term", 0)), role=role)
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         states = [ask(node, "hello", seconds=1) for node in nodes]
