@@ -11,6 +11,22 @@ def matches(name: str, glob: str) -> bool:
     return _match(name.split("/"), [part for part in glob.split("/") if part not in ("", ".")])
 
 
+def is_glob(text: str) -> bool:
+    """Return whether ``text`` is a well-formed glob that can find files within a directory."""
+    parts = text.split("/")
+    return parts[-1] != "." and not any(
+        part in ("", "..") or "\0" in part or ("**" in part and part != "**") for part in parts
+    )
+
+
+def require_glob(field: str, text: str) -> None:
+    """Raise ``ValueError`` unless ``text``, the value of ``field``, is such a glob."""
+    if not is_glob(text):
+        raise ValueError(
+            f'{field}: {text!r} is not a glob within the node\'s directory, such as "*.wal"'
+        )
+
+
 def anywhere(glob: str) -> str:
     """Return ``glob`` as a fault means it: without a slash, it matches in any directory."""
     return glob if "/" in glob else f"**/{glob}"

@@ -64,7 +64,7 @@ class Outage:
         asked = isinstance(fault.target, Named | All)
         runs = [node for node in scene.nodes if fault.hits_stopped or node not in self.stopped]
         if not runs:
-            raise NobodyToHit("no node is running")
+            raise NobodyToHit("every node is already out of action")
         hit = scene.resolve(fault.target, () if asked else runs)
         if fault.damages and scene.damaged is not None:
             hit = _same_minority(hit, () if asked else runs, scene.damaged, scene)

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.nemesis.globs import anywhere, matches
+from hearsay.nemesis.globs import anywhere, matches, require_glob
 from hearsay.system_under_test.names import Nanos, NodeId
 
 LINE_MAX: Final = 200
@@ -111,10 +111,7 @@ class ChangesFile(_Trigger, frozen=True, tag="file"):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not self.glob or self.glob.startswith("/") or ".." in self.glob.split("/"):
-            raise ValueError(
-                f'glob: {self.glob!r} is not a glob within the node\'s directory, like "data/*.log"'
-            )
+        require_glob("glob", self.glob)
         if self.quiet_ns < 0:
             raise ValueError("quiet_ns: the time is negative")
 

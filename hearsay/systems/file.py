@@ -13,7 +13,7 @@ import re
 import sys
 from collections.abc import Collection, Mapping
 from itertools import chain
-from pathlib import Path, PurePath
+from pathlib import Path
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -25,6 +25,7 @@ from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
+from hearsay.nemesis.globs import is_glob
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
@@ -250,7 +251,8 @@ def _require_complete(system: System) -> None:
     if system.network not in NETWORKS:
         raise BadInput(f"--system: {name}.network: {not_one_of(str(system.network), NETWORKS)}")
     for attribute in ("files", "target_files"):
-        if any(map(_is_outside, globs := getattr(system, attribute))):
+        globs = getattr(system, attribute)
+        if not all(isinstance(glob, str) and is_glob(glob) for glob in globs):
             raise BadInput(
                 f"--system: {name}.{attribute} is {globs!r}, not a tuple of globs such as"
                 ' "data/*.log", relative to the node\'s directory'
@@ -266,8 +268,3 @@ def _require_complete(system: System) -> None:
 
 def _is_port(number: object) -> bool:
     return isinstance(number, int) and 0 < number < 1 << 16
-
-
-def _is_outside(glob: str) -> bool:
-    """Return whether ``glob`` is empty, absolute or has "..", so may escape its base directory."""
-    return not glob or PurePath(glob).is_absolute() or ".." in PurePath(glob).parts

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import ClassVar, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.globs import require_glob
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
     Corruptible,
@@ -54,11 +55,8 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
     files: str = ""
 
     def __post_init__(self) -> None:
-        parts = self.files.split("/") if self.files else ()
-        if any(part in ("", ".", "..") or ("**" in part and part != "**") for part in parts):
-            raise ValueError(
-                f'files: {self.files!r} is not a glob within the node\'s directory, such as "*.wal"'
-            )
+        if self.files:
+            require_glob("files", self.files)
 
     async def do(self, node: NodeId, system: Corruptible) -> Evidence:
         return await system.corrupt(node, self.how, self.files)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Protocol, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.globs import require_glob
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
     CALLS,
@@ -101,8 +102,8 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     def __post_init__(self) -> None:
         if self.count < 1:
             raise ValueError(f"count: {self.count} is too small; it must be at least 1")
-        if self.files.startswith("/") or ".." in self.files.split("/"):
-            raise ValueError(f"files: {self.files!r} is not within the node's directory")
+        if self.files:
+            require_glob("files", self.files)
 
     def describe(self) -> str:
         return f"crash {describe_target(self.target)} {self._when()}"

@@ -135,7 +135,7 @@ def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
             'kind = "crash-at"\ntarget = "any"\nmoment = "send"',
             "3: kind: crash-at: Store has no moment 'send'; choose one of any, before-write",
         ),
-        ('kind = "crash-at"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not within"),
+        ('kind = "crash-at"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not a glob"),
         ('kind = "compact"\nlevel = 3', "4: level: unknown field"),
         ('kind = "remove-node"\ntarget = "any"', "3: kind: remove-node: Store needs add_node"),
     ],
@@ -177,7 +177,7 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
         tried.append(made)
         return "the kernel refuses (ask for a newer one)"
 
-    monkeypatch.setattr(abilities, "_means", lambda _: {Skewable: Means("magic", obstacle)})
+    monkeypatch.setattr(abilities, "_means", lambda *_: {Skewable: Means("magic", obstacle)})
     catalogue = catalogue_of(Store())
     catalogue.variants("kill", THREE)
     assert not tried

@@ -54,6 +54,8 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "log_alarms": "panic:"}, "Store.log_alarms is 'panic:', not a"),
         ({"command": method, "refusals": "40001"}, "Store.refusals is '40001', not a tuple"),
         ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
+        ({"command": method, "files": ("**.log",)}, "relative to the node's directory"),
+        ({"command": method, "target_files": (1,)}, "not a tuple of globs"),
         ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
         ({"command": method, "log_alarms": ("(",)}, "log_alarms: '(' is not a regular expression"),
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
