@@ -1,0 +1,229 @@
+"""Distil the polled logs of one node into facts: its entries, their order, and their commits.
+
+A reading of a log need not be atomic: it may join the head of one log to the tail of another, or
+end early.  So a single reading shows only that each of its entries exists.  All else is taken from
+its *firm* part, which was the same in all readings for some time::
+
+    1.0 s   commit index 4   1/1 2/1 3/1 4/1 5/1 6/1
+    1.5 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2
+    firm:                        2/1 3/1 4/1               all three committed
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import TypeAlias
+
+from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.ledger import Entry, Ledger
+from hearsay.checker.raft.polled_statuses import leaderships
+from hearsay.checker.raft.watch import HOLD_NS, Seen, Watch
+from hearsay.checker.two_logs import two_logs
+from hearsay.histories.cluster.poll import LogEntry, LogPoll, Status, StatusPoll, between
+
+Leap: TypeAlias = tuple[int, int]
+"""The indexes of two neighbours in a log, if they are not consecutive."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Reading:
+    """A reading of a log, and what held from an earlier reading until this one.
+
+    Attributes:
+        firm: The entries that did not change.
+        is_whole: Whether the log ended with them all the time.
+        since: When the earlier reading began.
+        commit_index: The node's commit index before the earlier reading.
+        status: Its status before this one.
+    """
+
+    poll: LogPoll
+    firm: Sequence[LogEntry]
+    is_whole: bool
+    since: int
+    commit_index: int | None
+    status: Status
+
+
+def holes_in(watches: Mapping[str, Sequence[Watch]]) -> set[Leap]:
+    """Return the leaps between indexes at which a log may have left out entries.
+
+    The indexes of ZAB and of an oplog leap by nature, and then they do so on most nodes.  Any other
+    leap may be what a snapshot has left between an old piece of the log and the new one.
+    """
+    indexes: set[int] = set()
+    nodes: dict[Leap, set[str]] = defaultdict(set)
+    for node, lives in watches.items():
+        for poll in (poll for watch in lives for poll in watch.polls):
+            if isinstance(poll, LogPoll):
+                indexes.update(entry.index for entry in poll.added)
+                for leap in _leaps(poll):
+                    nodes[leap].add(node)
+    return {
+        leap
+        for leap, showing in nodes.items()
+        if 2 * len(showing) <= len(watches) or leap[1] - 1 in indexes
+    }
+
+
+def record_logs(lives: Sequence[Watch], holes: Container[Leap], ledger: Ledger) -> None:
+    """Enter in ``ledger`` what the logs of one node show, and check that it kept its commits.
+
+    Cost: O(entries) in Python, and a copy of the log for each reading.
+    """
+    replay = _Replay(holes)
+    for watch in lives:
+        life = _Life(watch, ledger)
+        for reading in replay.readings(watch):
+            life.record(reading)
+
+
+class _Replay:
+    """Rebuilds the log of one node from its differences, and leaves out all before a hole."""
+
+    def __init__(self, holes: Container[Leap]) -> None:
+        self._all_holes = holes
+        self._holes: list[Leap] = []
+        self._log: list[LogEntry] = []
+
+    def readings(self, watch: Watch) -> Iterator[_Reading]:
+        status = Status()
+        earlier: list[tuple[LogPoll, int, Status]] = []
+        for poll, watched_ns in zip(watch.polls, watch.watched_ns, strict=True):
+            if isinstance(poll, StatusPoll):
+                status = poll.status
+                continue
+            self._log = poll.log(self._log)
+            start, stop = poll.kept
+            self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
+            self._holes += [leap for leap in _leaps(poll) if leap in self._all_holes]
+            while len(earlier) > 1 and watched_ns - earlier[1][1] >= HOLD_NS:
+                del earlier[0]
+            earlier.append((poll, watched_ns, status))
+            first, first_watched_ns, first_status = earlier[0]
+            firm: Sequence[LogEntry] = ()
+            if watched_ns - first_watched_ns >= HOLD_NS:
+                starts, stops = zip(*(each.kept for each, _, _ in earlier[1:]), strict=True)
+                start = max((*starts, *(after for _, after in self._holes)))
+                firm = between(self._log, start, min(stops))
+            yield _Reading(
+                poll=poll,
+                firm=firm,
+                is_whole=bool(firm) and all(_end(e) == firm[-1].index + 1 for e, _, _ in earlier),
+                since=first.asked,
+                commit_index=first_status.commit_index,
+                status=status,
+            )
+
+
+class _Life:
+    """Enters the readings of one life of a node in a ledger, each firm entry only once."""
+
+    def __init__(self, watch: Watch, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._led = leaderships(watch)
+        self._ordered = self._committed = 0
+        """The indexes from which on the order of entries, and their commits, are still news."""
+        self._kept: tuple[Sequence[LogEntry], Seen] | None = None
+        """The entries that the node was last seen to hold as committed."""
+
+    def record(self, reading: _Reading) -> None:
+        poll, firm = reading.poll, reading.firm
+        if poll.added:
+            seen = _seen(poll, "had", poll.added)
+            for entry in poll.added:
+                self._ledger.record_entry(_entry(entry, seen), None)
+        self._ordered = min(self._ordered, poll.kept[1])
+        self._committed = min(self._committed, poll.kept[1])
+        if not firm:
+            return
+        seen = _seen(poll, "kept", firm)
+        news = len(between(firm, self._ordered, firm[-1].index + 1))
+        for before, after in pairwise(_entry(entry, seen) for entry in firm[-news - 1 :]):
+            self._ledger.record_entry(after, before)
+        self._ordered = firm[-1].index + 1
+        self._check_kept(reading, seen)
+        self._record_commits(reading)
+        for term, led in self._led.items() if reading.is_whole else ():
+            if led.polls[0].asked < reading.since and poll.asked < led.polls[-1].asked:
+                ended = _seen(poll, f"led term {term}, and its log ended with", firm)
+                self._ledger.record_leader_log(term, _entry(firm[-1], ended), ended)
+                del self._led[term]
+                break
+
+    def _record_commits(self, reading: _Reading) -> None:
+        firm, commit_index = reading.firm, reading.commit_index
+        # A commit index beyond the log is that of a snapshot, which may be about to replace it.
+        if commit_index is None or commit_index >= _end(reading.poll):
+            return
+        if not (committed := between(firm, 0, commit_index + 1)):
+            return
+        seen = _seen(reading.poll, f"had commit index {commit_index}, and", committed)
+        term = reading.status.term
+        by_term = None if term is None else max(term, committed[-1].term)
+        for entry in between(committed, self._committed, commit_index + 1):
+            self._ledger.record_commit(_entry(entry, seen), by_term)
+        self._committed = max(self._committed, committed[-1].index + 1)
+        self._kept = committed, seen
+
+    def _check_kept(self, reading: _Reading, seen: Seen) -> None:
+        """Report if an entry that the node held as committed has changed or is gone.
+
+        This holds only within a life: a node may know of a commit before its own copy is durable.
+        A node that starts over, to copy the log of another, gives up its commit index with the log.
+        """
+        if self._kept is None:
+            return
+        self._ledger.findings.checked.add(Invariant.COMMITTED_KEPT)
+        (committed, before), firm = self._kept, reading.firm
+        was = between(committed, firm[0].index, firm[-1].index + 1)
+        now = between(firm, was[0].index, was[-1].index + 1) if was else ()
+        if was != now:
+            verb = "replaced"
+            lost = next(old for old, new in zip(was, [*now, None], strict=False) if old != new)
+        elif reading.is_whole and firm[-1].index < committed[-1].index <= (
+            reading.status.commit_index or 0
+        ):
+            verb, lost = "lost", between(committed, firm[-1].index + 1, committed[-1].index + 1)[0]
+        else:
+            return
+        self._kept = None
+        self._ledger.findings.report(
+            Invariant.COMMITTED_KEPT,
+            f"{seen.node} {verb} its entry {lost.index} of term {lost.term}, which it knew to be"
+            " committed",
+            before,
+            seen,
+            blamed=seen,
+            logs=two_logs(
+                (f"{seen.node}, committed", {entry.index: entry for entry in committed}.get),
+                (f"{seen.node}, later", {entry.index: entry for entry in firm}.get),
+                lost.index,
+            ),
+        )
+
+
+def _end(poll: LogPoll) -> int:
+    """Return the index after the last one of the log that ``poll`` read."""
+    return poll.added[-1].index + 1 if poll.added else poll.kept[1]
+
+
+def _leaps(poll: LogPoll) -> Iterator[Leap]:
+    """Yield the leaps that lead to the entries which ``poll`` adds."""
+    start, stop = poll.kept
+    indexes = [stop - 1] * (start < stop) + [entry.index for entry in poll.added]
+    return ((before, index) for before, index in pairwise(indexes) if index != before + 1)
+
+
+def _entry(entry: LogEntry, seen: Seen) -> Entry:
+    assert not isinstance(entry.digest, bytes), "a stored digest is a number or a text"
+    return Entry(entry.index, entry.term, entry.digest, seen)
+
+
+def _seen(poll: LogPoll, verb: str, entries: Sequence[LogEntry]) -> Seen:
+    first, last = entries[0], entries[-1]
+    before = f"entries {first.index} to" if len(entries) > 1 else "entry"
+    return Seen(poll.node, poll.answered, f"{verb} {before} {last.index} of term {last.term}")
