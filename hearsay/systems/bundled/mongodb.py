@@ -8,6 +8,7 @@ writes rolled back, use --set w=1 --set reads=local --workload set-full --faults
 
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Literal
 
 from pymongo import MongoClient
@@ -74,10 +75,14 @@ class Client:
         self.mongo.close()
 
 
-def ask(node: Node, command: str, argument: object = 1, seconds: float = 10) -> dict[str, Any]:
-    """Run an administrator's command on this very node, be it primary or not."""
+def direct(node: Node, seconds: float) -> MongoClient[Any]:
+    """Return a client of this very node, be it primary or not."""
     options = f"directConnection=true&timeoutMS={seconds * 1000:.0f}"
-    with MongoClient[Any](f"mongodb://{node.host}:{node.port()}/?{options}") as mongo:
+    return MongoClient(f"mongodb://{node.host}:{node.port()}/?{options}")
+
+
+def ask(node: Node, command: str, argument: object = 1, seconds: float = 10) -> dict[str, Any]:
+    with direct(node, seconds) as mongo:
         return mongo.admin.command(command, argument)
 
 
@@ -91,6 +96,9 @@ class MongoDB(System):
     log_alarms = ('"s":"F"',)  # The severity "fatal".
     w: str = "majority"
     reads: Literal["linearizable", "majority", "local"] = "linearizable"
+
+    def __init__(self) -> None:
+        self._pollers: dict[Path, MongoClient[Any]] = {}  # A new client for each poll is too slow.
 
     def command(self, node: Node) -> list[str]:
         return [
@@ -115,8 +123,15 @@ class MongoDB(System):
         config = {"_id": "hearsay", "members": members, "settings": settings}
         ask(nodes[0], "replSetInitiate", config)
 
+    def teardown(self, nodes: Sequence[Node]) -> None:
+        for node in nodes:
+            if node.directory in self._pollers:
+                self._pollers.pop(node.directory).close()
+
     def status(self, node: Node) -> Status:
-        state = ask(node, "replSetGetStatus", seconds=1)
+        if node.directory not in self._pollers:
+            self._pollers[node.directory] = direct(node, seconds=1)
+        state = self._pollers[node.directory].admin.command("replSetGetStatus")
         role = "primary" if state["myState"] == 1 else "secondary"
         return Status(term=max(0, state.get("term", 0)), role=role)
 
