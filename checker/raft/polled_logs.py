@@ -180,7 +180,7 @@ class _Life:
         self._ledger.findings.checked.add(Invariant.COMMITTED_KEPT)
         (committed, before), firm = self._kept, reading.firm
         was = between(committed, firm[0].index, firm[-1].index + 1)
-        now = between(firm, was[0].index, was[-1].index + 1) if was else ()
+        now = between(firm, was[0].index, was[-1].index + 1) if was else was
         if was != now:
             verb = "replaced"
             lost = next(old for old, new in zip(was, [*now, None], strict=False) if old != new)
