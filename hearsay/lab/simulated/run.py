@@ -155,11 +155,13 @@ def simulate(
     plan: Plan,
     mutant: Mutant | None = None,
     make_network: Callable[..., SimulatedNetwork] = SimulatedNetwork,
+    observe: Callable[[SimulatedCluster], None] = lambda _: None,
 ) -> Simulated:
     """Simulate ``plan`` to its end.
 
     The nodes have the bug ``plan.options.bug``, if any; ``mutant`` overrides that.
     ``make_network`` can replace the simulated network, to record its messages for example.
+    ``observe`` gets the cluster before the run begins; it may schedule looks at the nodes.
     """
     mutant = mutant_of(plan) if mutant is None else mutant
     options = plan.options
@@ -206,6 +208,7 @@ def simulate(
 
     for at_ns, seed in options.branches.items():
         cluster.scheduler.at(at_ns, branch, seed)
+    observe(cluster)
     run.run()
     if driver.mistake is not None:
         raise driver.mistake

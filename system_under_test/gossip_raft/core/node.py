@@ -160,6 +160,11 @@ class Node:
         return self._state.snapshot
 
     @property
+    def image(self) -> bytes:
+        """Return the encoded state machine, for tests and inspection."""
+        return self._machine.image()
+
+    @property
     def recovering(self) -> bool:
         """Return whether this node lost its disk and may not yet vote or count in quorums."""
         return self._state.recovering

@@ -1,0 +1,97 @@
+"""Measure what each level of evidence finds in simulated runs: ``python -m benchmarks.levels``.
+
+``correct`` judges correct nodes by their polls alone, and fails unless every run is valid.  ``zoo``
+counts the planted bugs that clients, statuses, logs and events show in the same runs.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from functools import partial
+from typing import Annotated, Final
+
+import typer
+from rich.console import Console
+from rich.table import Table
+
+from benchmarks.simulated_polls import SimulatedPolling
+from hearsay.checker.base import Budget
+from hearsay.checker.raft.invariants import check_invariants
+from hearsay.checker.raft.polls import record_polls
+from hearsay.checker.verdict import Invalid, Valid, Verdict
+from hearsay.garbage_collection import collect_seldom
+from hearsay.histories.cluster.poll import NodePoll, StatusPoll
+from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.simulated.checks import checks_of_traces
+from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+
+LEVELS: Final = ("clients", "status", "log", "events")
+
+app: Final = typer.Typer(help=__doc__, add_completion=False)
+
+
+@app.command()
+def correct(
+    seeds: Annotated[int, typer.Option(help="Number of runs.")] = 1000,
+    first: Annotated[int, typer.Option(help="Seed of the first run.")] = 0,
+) -> None:
+    """Judge correct nodes under all faults, through their statuses and logs only."""
+    collect_seldom()
+    console, checked, valid = Console(), Counter[str](), 0
+    for seed in range(first, first + seeds):
+        verdict = judge(*polled(plan_of(seed, None, guided=seed % 2 == 0)))
+        if isinstance(verdict, Valid) and verdict.scope is not None:
+            valid += 1
+            checked.update(verdict.scope.checked)
+        else:
+            console.print(f"seed {seed}: {verdict}", markup=False)
+    for invariant, runs in checked.items():
+        console.print(f"{invariant}: checked in {runs:,} runs")
+    console.print(f"{valid:,} of {seeds:,} runs are valid")
+    raise typer.Exit(valid < seeds)
+
+
+@app.command()
+def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] = 3) -> None:
+    """Count the bugs that each level finds, in runs with the faults that each bug needs."""
+    collect_seldom()
+    console, found = Console(), []
+    for name, mutant in CATALOGUE.items():
+        plans = (plan_of(seed, mutant, guided=True) for seed in range(runs))
+        found.append({level for plan in plans for level in levels_that_object(plan)})
+        console.print(f"{name}: {', '.join(sorted(found[-1], key=LEVELS.index)) or 'missed'}")
+    table = Table("level", f"bugs of {len(found)}, alone", "with the levels above")
+    for k, level in enumerate(LEVELS):
+        together = sum(not levels.isdisjoint(LEVELS[: k + 1]) for levels in found)
+        table.add_row(level, str(sum(level in levels for levels in found)), str(together))
+    console.print(table)
+
+
+def levels_that_object(plan: Plan) -> set[str]:
+    """Simulate ``plan``, and return the levels whose evidence makes the run invalid."""
+    run, polls = polled(plan)
+    verdicts = run.verdicts(Budget())
+    of_traces = checks_of_traces(run.events, run.traces, plan.world, Budget())
+    by_level = {
+        "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],
+        "status": [judge(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],
+        "log": [judge(run, polls)],
+        "events": [verdicts["raft"]],
+    }
+    return {level for level in LEVELS if any(isinstance(v, Invalid) for v in by_level[level])}
+
+
+def polled(plan: Plan) -> tuple[Simulated, list[NodePoll]]:
+    """Simulate ``plan``, and return the run with the polls of its nodes."""
+    polling = SimulatedPolling(random.Random(plan.options.seed))
+    return simulate(plan, observe=polling.begin), polling.polls
+
+
+def judge(run: Simulated, polls: list[NodePoll]) -> Verdict | None:
+    return check_invariants([partial(record_polls, polls, run.events)])
+
+
+if __name__ == "__main__":
+    app()

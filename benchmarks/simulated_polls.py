@@ -1,0 +1,112 @@
+"""Poll the nodes of a simulated cluster, as irregularly and carelessly as real ones."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec import structs
+
+from hearsay.histories.cluster.poll import (
+    LogEntry,
+    LogPoll,
+    NodePoll,
+    Status,
+    StatusPoll,
+    difference,
+)
+from hearsay.histories.op import Nanos
+from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, image_digest
+from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.types import Entry
+from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
+from hearsay.system_under_test.gossip_raft.simulation.life import Life
+from hearsay.system_under_test.names import MS, NodeId
+
+INTERVALS_MS: Final = (20, 100, 100, 100, 100, 100, 100, 300)
+ANSWERS_MS: Final = (0, 1, 1, 2, 5, 50)
+"""The times between two rounds of questions, and those that an answer takes; one is drawn."""
+
+LOG_CHANCE: Final = 0.2
+LOSS_CHANCE: Final = 0.05
+
+
+class SimulatedPolling:
+    """Collects ``polls`` without changing the run: give ``begin`` to ``simulate`` as ``observe``.
+
+    Each answer is torn: one part is read when the node is asked, and the rest when it answers.
+    """
+
+    def __init__(self, rng: random.Random) -> None:
+        self.polls: list[NodePoll] = []
+        self._rng = rng
+        self._lives: dict[NodeId, list[Life]] = {}
+        self._logs: dict[NodeId, list[LogEntry]] = {}
+        self._entries: dict[int, tuple[Entry, LogEntry]] = {}
+        """The entries by their identity, which saves digesting them again."""
+
+    def begin(self, cluster: SimulatedCluster) -> None:
+        def resume(follower: Iterator[int]) -> None:
+            cluster.scheduler.at(cluster.scheduler.now + next(follower) * MS, resume, follower)
+
+        for node in cluster.nodes:
+            resume(self._follow(cluster, node))
+
+    def _follow(self, cluster: SimulatedCluster, name: NodeId) -> Iterator[int]:
+        """Poll a node for ever; yield the milliseconds to wait before going on."""
+        while True:
+            yield self._rng.choice(INTERVALS_MS)
+            yield from self._ask(cluster, name, for_log=False)
+            if self._rng.random() < LOG_CHANCE:
+                yield from self._ask(cluster, name, for_log=True)
+                yield from self._ask(cluster, name, for_log=False)
+
+    def _ask(self, cluster: SimulatedCluster, name: NodeId, *, for_log: bool) -> Iterator[int]:
+        life, asked = cluster.lives[name], cluster.scheduler.now
+        if not _answers(life):
+            return
+        early = self._log(life.host.node) if for_log else _status(life.host.node)
+        yield self._rng.choice(ANSWERS_MS)
+        if not _answers(life) or self._rng.random() < LOSS_CHANCE:
+            return
+        lives = self._lives.setdefault(name, [])
+        if life not in lives:
+            lives.append(life)
+        now = Nanos(cluster.scheduler.now)
+        poll: NodePoll
+        if isinstance(early, Status):
+            stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
+            status = structs.replace(_status(life.host.node), **stale)
+            poll = StatusPoll(node=name, life=len(lives), asked=asked, answered=now, status=status)
+        else:
+            head = early[: self._rng.randint(0, len(early))]
+            tail = [e for e in self._log(life.host.node) if not head or e.index > head[-1].index]
+            kept, added = difference(self._logs.get(name, ()), head + tail)
+            self._logs[name] = head + tail
+            poll = LogPoll(
+                node=name, life=len(lives), asked=asked, answered=now, kept=kept, added=added
+            )
+        self.polls.append(poll)
+
+    def _log(self, node: Node) -> list[LogEntry]:
+        for entry in (log := node.log):
+            if id(entry) not in self._entries:
+                digest = entry_digest(entry)
+                self._entries[id(entry)] = entry, LogEntry(entry.index, entry.term, digest)
+        return [self._entries[id(entry)][1] for entry in log]
+
+
+def _answers(life: Life) -> bool:
+    return life.alive and not life.paused and life.host.is_running
+
+
+def _status(node: Node) -> Status:
+    status = node.status
+    return Status(
+        term=status.term,
+        role=status.role,
+        commit_index=status.commit.index,
+        applied_index=status.applied,
+        digest=image_digest(node.image),
+    )
