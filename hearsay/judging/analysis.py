@@ -17,6 +17,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.inspector import Inspector, ask, inspect_run
+from hearsay.judging.invariants import judge_invariants
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.runs.record import RunRecord
@@ -79,6 +80,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     verdicts = judge_all({each.name: each for each in checkers}, history, budget)
     checks = checks_of_journal(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
+    verdicts |= judge_invariants(run, journal.events)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(

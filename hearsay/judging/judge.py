@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import TypeVar
 
 from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
@@ -20,6 +21,8 @@ from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.judging.ending import with_ending
+
+Judged = TypeVar("Judged", bound=Verdict | None)
 
 
 def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
@@ -60,7 +63,7 @@ def judge_all(
     }
 
 
-def run_guarded(check: Callable[[], Verdict]) -> Verdict:
+def run_guarded(check: Callable[[], Judged]) -> Judged | Inconclusive:
     """Return the verdict of ``check``; if it crashes, the verdict is inconclusive.
 
     Raises:
