@@ -74,7 +74,7 @@ def levels_that_object(plan: Plan) -> set[str]:
     run, polls = polled(plan)
     verdicts = run.verdicts(Budget())
     of_traces = checks_of_traces(run.events, run.traces, plan.world, Budget())
-    by_level = {
+    by_level: dict[str, list[Verdict | None]] = {
         "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],
         "status": [judge(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],
         "log": [judge(run, polls)],

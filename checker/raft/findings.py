@@ -147,6 +147,9 @@ class Violations:
     def __bool__(self) -> bool:
         return bool(self._found)
 
+    def __contains__(self, invariant: Invariant) -> bool:
+        return invariant in self._found
+
     def report(
         self,
         invariant: Invariant,

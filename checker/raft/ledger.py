@@ -6,10 +6,12 @@ entry, that entry is committed.  The order in which facts arrive does not matter
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from hearsay.checker.raft.findings import Invariant, Violations, Witness, who
+from hearsay.checker.two_logs import CONTEXT, LabelledLog, TwoLogs, two_logs
+from hearsay.histories.cluster.poll import LogEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,24 +90,24 @@ class Ledger:
             self.findings.checked.add(Invariant.LOG_MATCHING)
             other = self._entries.setdefault(place, entry)
             if other.contradicts(entry):
-                self.findings.report(
+                self._report_logs(
                     Invariant.LOG_MATCHING,
                     f"{who(other.seen, entry.seen)} had different entries of term {entry.term} at"
                     f" index {entry.index}",
-                    other.seen,
-                    entry.seen,
+                    [other],
+                    [entry],
                 )
         if before is not None and before.term is not None:
             self.findings.checked.add(Invariant.LOG_MATCHING)
             other_before, other = self._before.setdefault(place, (before, entry))
             if other_before.term != before.term:
-                self.findings.report(
+                self._report_logs(
                     Invariant.LOG_MATCHING,
                     f"{who(other.seen, entry.seen)} both had an {entry}, but the entry before it is"
                     f" of term {other_before.term} in one log and of term {before.term} in the"
                     " other",
-                    other.seen,
-                    entry.seen,
+                    [other_before, other],
+                    [before, entry],
                 )
 
     def record_commit(self, entry: Entry, by_term: int | None = None) -> None:
@@ -118,11 +120,11 @@ class Ledger:
             return
         self.findings.checked.add(Invariant.COMMITTED_AGREE)
         if other := _contradicted(self._committed, entry):
-            self.findings.report(
+            self._report_logs(
                 Invariant.COMMITTED_AGREE,
                 f"{who(other.seen, entry.seen)} committed {_different(other, entry)}",
-                other.seen,
-                entry.seen,
+                [other],
+                [entry],
             )
 
     def record_leader_log(self, term: int, last: Entry, here: Witness) -> None:
@@ -138,11 +140,11 @@ class Ledger:
         if entry.term is not None or entry.digest is not None:
             self.findings.checked.add(Invariant.STATE_MACHINE_SAFETY)
         if other := _contradicted(self._applied, entry):
-            self.findings.report(
+            self._report_logs(
                 Invariant.STATE_MACHINE_SAFETY,
                 f"{who(other.seen, here)} applied {_different(other, entry)}",
-                other.seen,
-                here,
+                [other],
+                [entry],
             )
         if result is None:
             return
@@ -209,6 +211,7 @@ class Ledger:
 
     def _report_gap(self, log: _LeaderLog, entry: Entry) -> None:
         elected = self.leaders.get(log.term)
+        first = self._first_of_term.get(log.term)
         leader = f"{elected.node} was" if elected else "a node was"
         self.findings.report(
             Invariant.LEADER_COMPLETENESS,
@@ -217,7 +220,62 @@ class Ledger:
             entry.seen,
             log.seen,
             blamed=elected or log.seen,
+            logs=self._side_by_side(
+                Invariant.LEADER_COMPLETENESS,
+                (f"{entry.seen.node}, committed", [entry]),
+                (f"leader of term {log.term}", [log.last, *([first] if first else [])]),
+            ),
         )
+
+    def _report_logs(
+        self, invariant: Invariant, explanation: str, one: Sequence[Entry], other: Sequence[Entry]
+    ) -> None:
+        """Report two logs that should agree; each is given by its last entries."""
+        left, right = one[-1].seen, other[-1].seen
+        logs = self._side_by_side(invariant, (left.node, one), (right.node, other))
+        self.findings.report(invariant, explanation, left, right, logs=logs)
+
+    def _side_by_side(
+        self,
+        invariant: Invariant,
+        left: tuple[str, Sequence[Entry]],
+        right: tuple[str, Sequence[Entry]],
+    ) -> TwoLogs | None:
+        """Return excerpts of two labelled logs, unless ``invariant`` has its proof already."""
+        if invariant in self.findings:
+            return None
+        one, other = self._log_ending_with(left[1]), self._log_ending_with(right[1])
+        if not one or not other:
+            return None
+        indexes = sorted(one.keys() | other.keys())
+        known_from, last = max(min(one), min(other)), max(one)
+        differing = (
+            index
+            for index in indexes
+            if known_from <= index <= last
+            and (index not in one or index not in other or one[index].contradicts(other[index]))
+        )
+        if (differs_at := next(differing, None)) is None:
+            return None
+        place = indexes.index(differs_at)
+        around = indexes[max(place - CONTEXT, 0) : place + CONTEXT + 1]  # Indexes may leap.
+        return two_logs(_shown(left[0], one), _shown(right[0], other), differs_at, *around, last)
+
+    def _log_ending_with(self, last: Sequence[Entry]) -> dict[int, Entry]:
+        """Return the entries of a log by index, as far back as their terms are known."""
+        log, own = {entry.index: entry for entry in last if entry.term is not None}, last[0]
+        while link := self._before.get((own.index, own.term)):
+            own = log[link[0].index] = link[0]
+        return log
+
+
+def _shown(label: str, log: dict[int, Entry]) -> LabelledLog:
+    known = {
+        index: LogEntry(index, entry.term, "" if entry.digest is None else entry.digest)
+        for index, entry in log.items()
+        if entry.term is not None
+    }
+    return label, known.get
 
 
 def _differ(one: object, other: object) -> bool:
