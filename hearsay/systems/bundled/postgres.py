@@ -111,6 +111,7 @@ class Postgres(System):
 
     def command(self, node: Node) -> list[str]:
         data = node.directory / "data"
+        (data / "postmaster.pid").unlink(missing_ok=True)  # A power loss may have emptied it.
         server = [find_program("postgres", package="postgresql"), "-D", str(data)]
         server += ["-p", str(node.port()), "-h", node.host, "-k", ""]
         # Keep enough WAL for a replica that was cut off, and let the replica retry quickly.
