@@ -140,6 +140,11 @@ class Etcd(System):
     fsync: bool = True
 
     @property
+    def files(self) -> Sequence[str]:  # type: ignore[override]
+        # Without fsync, it would not recover from losing more, and so not show what it has lost.
+        return System.files if self.fsync else self.target_files
+
+    @property
     def promises(self) -> str:
         return "linearizable" if self.reads == "linearizable" else "monotonic-reads"
 
