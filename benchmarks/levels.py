@@ -47,6 +47,8 @@ def correct(
             checked.update(verdict.scope.checked)
         else:
             console.print(f"seed {seed}: {verdict}", markup=False)
+        if (done := seed - first + 1) % 50 == 0:
+            console.print(f"{valid:,} of {done:,} so far")
     for invariant, runs in checked.items():
         console.print(f"{invariant}: checked in {runs:,} runs")
     console.print(f"{valid:,} of {seeds:,} runs are valid")

@@ -44,7 +44,8 @@ class SimulatedPolling:
         self._lives: dict[NodeId, list[Life]] = {}
         self._logs: dict[NodeId, list[LogEntry]] = {}
         self._entries: dict[int, tuple[Entry, LogEntry]] = {}
-        """The entries by their identity, which saves digesting them again."""
+        self._digests: dict[tuple[Node, int], int] = {}
+        """The digests of entries (by their identity) and of states, to compute each only once."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         def resume(follower: Iterator[int]) -> None:
@@ -66,7 +67,7 @@ class SimulatedPolling:
         life, asked = cluster.lives[name], cluster.scheduler.now
         if not _answers(life):
             return
-        early = self._log(life.host.node) if for_log else _status(life.host.node)
+        early = self._log(life.host.node) if for_log else self._status(life.host.node)
         yield self._rng.choice(ANSWERS_MS)
         if not _answers(life) or self._rng.random() < LOSS_CHANCE:
             return
@@ -77,7 +78,7 @@ class SimulatedPolling:
         poll: NodePoll
         if isinstance(early, Status):
             stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
-            status = structs.replace(_status(life.host.node), **stale)
+            status = structs.replace(self._status(life.host.node), **stale)
             poll = StatusPoll(node=name, life=len(lives), asked=asked, answered=now, status=status)
         else:
             head = early[: self._rng.randint(0, len(early))]
@@ -89,6 +90,18 @@ class SimulatedPolling:
             )
         self.polls.append(poll)
 
+    def _status(self, node: Node) -> Status:
+        status = node.status
+        if (state := (node, status.applied)) not in self._digests:
+            self._digests[state] = image_digest(node.image)
+        return Status(
+            term=status.term,
+            role=status.role,
+            commit_index=status.commit.index,
+            applied_index=status.applied,
+            digest=self._digests[state],
+        )
+
     def _log(self, node: Node) -> list[LogEntry]:
         for entry in (log := node.log):
             if id(entry) not in self._entries:
@@ -99,14 +112,3 @@ class SimulatedPolling:
 
 def _answers(life: Life) -> bool:
     return life.alive and not life.paused and life.host.is_running
-
-
-def _status(node: Node) -> Status:
-    status = node.status
-    return Status(
-        term=status.term,
-        role=status.role,
-        commit_index=status.commit.index,
-        applied_index=status.applied,
-        digest=image_digest(node.image),
-    )

@@ -128,7 +128,7 @@ class _Life:
         self._ordered = self._committed = 0
         """The indexes from which on the order of entries, and their commits, are still news."""
         self._kept: tuple[Sequence[LogEntry], Seen] | None = None
-        """The entries that the node was last seen to hold as committed."""
+        """The longest log that the node has held as committed."""
 
     def record(self, reading: _Reading) -> None:
         poll, firm = reading.poll, reading.firm
@@ -167,7 +167,8 @@ class _Life:
         for entry in between(committed, self._committed, commit_index + 1):
             self._ledger.record_commit(_entry(entry, seen), by_term)
         self._committed = max(self._committed, committed[-1].index + 1)
-        self._kept = committed, seen
+        if self._kept is None or self._kept[0][-1].index <= committed[-1].index:
+            self._kept = committed, seen
 
     def _check_kept(self, reading: _Reading, seen: Seen) -> None:
         """Report if an entry that the node held as committed has changed or is gone.

@@ -1,0 +1,400 @@
+"""Each invariant of the levels status and log has polls that break it, and lawful look-alikes."""
+
+from __future__ import annotations
+
+import random
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec import structs
+
+from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.invariants import check_invariants
+from hearsay.checker.raft.polls import record_polls
+from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.histories.cluster.event import Event, FaultBegan
+from hearsay.histories.cluster.poll import (
+    LogEntry,
+    LogPoll,
+    NodePoll,
+    Status,
+    StatusPoll,
+    difference,
+)
+from hearsay.histories.op import SECOND, Nanos
+
+HELD, LONG = 8, 40
+"""Numbers of polls, at ten a second."""
+
+
+class Polls:
+    """Writes down the polls of nodes that are asked one after the other."""
+
+    def __init__(self) -> None:
+        self.now = Nanos(0)
+        self.polls: list[NodePoll] = []
+        self.events: list[Event] = []
+        self._lives: dict[str, int] = defaultdict(lambda: 1)
+        self._logs: dict[str, Sequence[LogEntry]] = {}
+
+    def show(
+        self,
+        node: str,
+        role: str | None = None,
+        term: int | None = None,
+        *,
+        commit: int | None = None,
+        applied: int | None = None,
+        digest: str | None = None,
+        log: str | None = None,
+        times: int = HELD,
+    ) -> Polls:
+        """Poll a node ``times``; ``log`` has entries such as "7/2" or, with a digest, "7/2x"."""
+        status = Status(
+            term=term, role=role, commit_index=commit, applied_index=applied, digest=digest
+        )
+        for _ in range(times):
+            self.answer(node, status, None if log is None else [*map(_entry, log.split())])
+        return self
+
+    def answer(
+        self,
+        node: str,
+        status: Status,
+        log: Sequence[LogEntry] | None,
+        after_ns: int = SECOND // 10,
+    ) -> None:
+        life, now = self._lives[node], Nanos(self.now + after_ns)
+        self.polls.append(StatusPoll(node=node, life=life, asked=now, answered=now, status=status))
+        if log is not None:
+            kept, added = difference(self._logs.get(node, ()), log)
+            self._logs[node] = log
+            self.polls.append(
+                LogPoll(node=node, life=life, asked=now, answered=now, kept=kept, added=added)
+            )
+        self.now = now
+
+    def commit(self, node: str, term: int, indexes: Iterable[int]) -> Polls:
+        for index in indexes:
+            self.show(node, "follower", term, commit=index, times=1)
+        return self
+
+    def restart(self, node: str, kind: str = "kill") -> Polls:
+        fault = len(self.events)
+        self.events.append(
+            FaultBegan(time=self.now, fault=fault, kind=kind, nodes=(node,), detail="")
+        )
+        self._lives[node] += 1
+        return self
+
+    def verdict(self) -> Verdict | None:
+        return check_invariants([partial(record_polls, self.polls, self.events)])
+
+    def broken(self) -> dict[Invariant, Anomaly]:
+        verdict = self.verdict()
+        found = {a.kind: a for a in verdict.anomalies} if isinstance(verdict, Invalid) else {}
+        return {each: found[each.kind] for each in Invariant if each.kind in found}
+
+
+def _entry(text: str) -> LogEntry:
+    index, term = text.rstrip("xy").split("/")
+    return LogEntry(int(index), int(term), text)
+
+
+def led(term: int, log: str | None = None, commit: int | None = None) -> Polls:
+    return Polls().show("n0", "leader", term, log=log, commit=commit)
+
+
+def committed(log: str = "1/1 2/1 3/1") -> Polls:
+    return led(1, log, _entry(log.split()[-1]).index)
+
+
+def agreed(log: str) -> Polls:
+    """Return polls in which all of three nodes have committed ``log``."""
+    polls, last = committed(log), _entry(log.split()[-1]).index
+    for node in ("n1", "n2"):
+        polls.show(node, "follower", 1, log=log, commit=last)
+    return polls
+
+
+BROKEN = {
+    "two leaders": (led(1).show("n1", "leader", 1), {Invariant.ELECTION_SAFETY}),
+    "a follower seizes its term": (
+        led(1).show("n1", "follower", 1).show("n1", "leader", 1),
+        {Invariant.ELECTION_SAFETY},
+    ),
+    "an idle follower seizes its term for long": (
+        led(1).show("n1", "follower", 1, commit=4).show("n1", "leader", 1, commit=4, times=LONG),
+        {Invariant.ELECTION_SAFETY},
+    ),
+    "a leader leads an older term": (
+        led(5).restart("n0").show("n0", "leader", 1),
+        {Invariant.TERMS},
+    ),
+    "a leader forgets its term and wins it again": (
+        led(1).restart("n0").show("n0", "follower", 0, times=4).show("n0", "leader", 1),
+        {Invariant.TERMS},
+    ),
+    "a follower stays behind a term in which it committed": (
+        Polls()
+        .commit("n1", 5, range(HELD))
+        .restart("n1")
+        .show("n1", "follower", 0, commit=HELD, times=LONG),
+        {Invariant.TERMS},
+    ),
+    "another node's wiped disk is no excuse": (
+        led(5).restart("n1", "lose-disk").restart("n0").show("n0", "leader", 1),
+        {Invariant.TERMS},
+    ),
+    "different states": (
+        Polls().show("n0", applied=7, digest="a").show("n1", applied=7, digest="b"),
+        {Invariant.DETERMINISM},
+    ),
+    "another state after a restart": (
+        Polls()
+        .show("n0", applied=7, digest="a")
+        .restart("n0")
+        .show("n0", applied=7, digest="b", times=3),
+        {Invariant.DETERMINISM},
+    ),
+    "different entries, each seen once": (
+        Polls().show("n0", log="1/1 2/1x", times=1).show("n1", log="2/1y", times=1),
+        {Invariant.LOG_MATCHING},
+    ),
+    "different entries before the same": (
+        Polls().show("n0", log="5/1 6/1 7/3").show("n1", log="5/1 6/2 7/3"),
+        {Invariant.LOG_MATCHING},
+    ),
+    "different commits": (
+        committed("1/1 2/1").show("n1", log="1/1 2/2", commit=2),
+        {Invariant.COMMITTED_AGREE, Invariant.LEADER_COMPLETENESS},
+    ),
+    "a committed entry is replaced": (
+        Polls().show("n0", log="1/1 2/1", commit=2).show("n0", log="1/1 2/2", commit=1),
+        {Invariant.COMMITTED_KEPT},
+    ),
+    "a committed entry is lost": (
+        committed().show("n0", log="1/1 2/1", commit=3),
+        {Invariant.COMMITTED_KEPT},
+    ),
+    "a leader's log is too short": (
+        committed().show("n1", "leader", 2, log="1/1 2/1"),
+        {Invariant.LEADER_COMPLETENESS},
+    ),
+    "a follower shows what an unseen leader lacked": (
+        committed().show("n1", "follower", 2, log="2/1 3/2 4/2"),
+        {Invariant.LEADER_COMPLETENESS},
+    ),
+    "a leader leaps over a commit": (
+        agreed("10/1 20/1 30/1")
+        .show("n1", "leader", 2, log="10/1 20/1 45/2")
+        .show("n2", "follower", 2, log="10/1 20/1 45/2"),
+        {Invariant.LEADER_COMPLETENESS},
+    ),
+}
+
+LAWFUL = {
+    "a second leader for two polls": led(1).show("n1", "leader", 1, times=2),
+    "a new leader that is stuck with the old term": led(1)
+    .show("n1", "follower", 1, commit=4)
+    .show("n1", "leader", 1, commit=4, times=20),
+    "a new leader that shows its term late": led(1).show("n1", "leader", 1).show("n1", "leader", 2),
+    "an old leader that shows its role late": led(1)
+    .show("n0", "leader", 2)
+    .show("n1", "leader", 2),
+    "a leader that resumes its term": led(3).restart("n0").show("n0", "leader", 3),
+    "a leader that recovers and resumes its term": led(3)
+    .restart("n0")
+    .show("n0", "recovering", 0)
+    .show("n0", "leader", 3),
+    "a term on trial": led(1, commit=4)
+    .show("n0", "candidate", 2, commit=4, times=LONG)
+    .show("n0", "follower", 1, commit=4, times=LONG),
+    "a term that was not durable": led(1)
+    .show("n1", "follower", 2, commit=4, times=LONG)
+    .restart("n1")
+    .show("n1", "follower", 1, commit=4, times=LONG),
+    "a slow recovery": led(5).restart("n0").show("n0", "follower", 0, times=LONG),
+    "a slow replay": led(5, commit=90)
+    .restart("n0")
+    .show("n0", "follower", 2, commit=40, times=LONG),
+    "a wiped disk": led(5).restart("n0", "lose-disk").show("n0", "follower", 1, times=LONG),
+    "a user's fault": led(5).restart("n0", "restore").show("n0", "follower", 1, times=LONG),
+    "a state in passing": Polls()
+    .show("n0", applied=7, digest="a")
+    .show("n1", applied=7, digest="b", times=2)
+    .show("n1", applied=8, digest="b"),
+    "a slow apply": Polls()
+    .show("n0", applied=7, digest="a")
+    .show("n0", applied=7, digest="b")
+    .show("n0", applied=8, digest="b"),
+    "a state that will be rolled back": Polls()
+    .show("n0", commit=7, applied=7, digest="a")
+    .show("n1", commit=6, applied=7, digest="b"),
+    "a torn reading": Polls()
+    .show("n0", log="1/1 2/2 3/2")
+    .show("n1", log="1/1 2/1 3/2", times=1)
+    .show("n1", log="1/1 2/2 3/2"),
+    "a reading that ends early": committed().show("n0", log="1/1", commit=3, times=2),
+    "a commit index ahead of a truncation": committed()
+    .show("n1", log="1/1 2/0", commit=1)
+    .show("n1", log="1/1 2/0", commit=2, times=2)
+    .show("n1", log="1/1 2/1", commit=2),
+    "a commit index ahead of a snapshot": committed().show("n1", log="1/1 2/0", commit=3),
+    "stale entries before a snapshot": agreed("1/1 2/1 3/1 4/1")
+    .restart("n1")
+    .show("n1", "follower", 1, log="1/1 2/0 4/1", commit=4),
+    "commits that do not survive a restart": committed()
+    .restart("n0")
+    .show("n0", "follower", 1, log="1/1", commit=0),
+    "a node that starts over": committed().show("n0", "follower", 1, log="1/1", commit=0),
+    "compaction": committed().show("n0", log="3/1", commit=3).show("n0", log="", commit=3),
+    "a leader with a snapshot": committed().show("n1", "leader", 2, log="9/2"),
+    "an old leader without later commits": led(3, "1/1 2/3", 2).show("n1", "leader", 2, log="1/1"),
+    "an old entry that is committed late": led(4, "1/1 2/2 3/4", 3).show(
+        "n1", "leader", 3, log="1/1 2/3"
+    ),
+    "a hole in an oplog": agreed("10/1 20/1 30/1").show("n1", log="10/1 30/1", commit=10),
+}
+
+
+@pytest.mark.parametrize("name", BROKEN)
+def test_polls_show_a_violation(name: str) -> None:
+    polls, invariants = BROKEN[name]
+    assert polls.broken().keys() == invariants
+
+
+@pytest.mark.parametrize("name", LAWFUL)
+def test_lawful_polls_are_valid(name: str) -> None:
+    assert isinstance(verdict := LAWFUL[name].verdict(), Valid), verdict
+
+
+@pytest.mark.parametrize(
+    ("name", "differs_at", "left", "right"),
+    [
+        ("different entries before the same", 6, "5/1 6/1 7/3", "5/1 6/2 7/3"),
+        ("a committed entry is lost", 3, "1/1 2/1 3/1", "1/1 2/1"),
+        ("a leader's log is too short", 3, "1/1 2/1 3/1", "1/1 2/1"),
+        ("a leader leaps over a commit", 30, "10/1 20/1 30/1", "10/1 20/1 45/2"),
+    ],
+)
+def test_an_anomaly_has_both_logs(name: str, differs_at: int, left: str, right: str) -> None:
+    (anomaly,) = BROKEN[name][0].broken().values()
+    assert anomaly.logs is not None
+    assert anomaly.logs.differs_at == differs_at
+    assert [entry.digest for entry in anomaly.logs.left.entries] == left.split()
+    assert [entry.digest for entry in anomaly.logs.right.entries] == right.split()
+
+
+def test_an_anomaly_names_its_polls() -> None:
+    anomaly = BROKEN["two leaders"][0].broken()[Invariant.ELECTION_SAFETY]
+    assert (anomaly.nodes, anomaly.at) == (("n0", "n1"), 16 * SECOND // 10)
+    assert anomaly.details[1] == (
+        "n1 at 1.600 s: led term 1, in 8 polls since 0.900 s, after its start 1"
+    )
+
+
+def test_a_pause_between_polls_is_no_time_in_a_role() -> None:
+    polls = led(1).show("n1", "leader", 1, times=2)
+    polls.answer("n1", Status(term=1, role="leader"), None, after_ns=60 * SECOND)
+    assert not polls.broken()
+
+
+@pytest.mark.parametrize(
+    ("polls", "checked"),
+    [
+        (Polls().show("n0", "leader"), set()),
+        (Polls().show("n0", term=1, digest="a"), set()),
+        (Polls().show("n0", "leader", 1, times=2), set()),
+        (led(1), {Invariant.ELECTION_SAFETY, Invariant.TERMS}),
+        (Polls().commit("n0", 1, range(HELD)), {Invariant.TERMS}),
+        (Polls().show("n0", applied=1, digest="a"), {Invariant.DETERMINISM}),
+        (Polls().show("n0", log="1/1", applied=1), {Invariant.LOG_MATCHING}),
+        (
+            Polls().show("n0", log="1/1", commit=1),
+            {Invariant.LOG_MATCHING, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT},
+        ),
+    ],
+)
+def test_only_invariants_with_evidence_are_checked(polls: Polls, checked: set[Invariant]) -> None:
+    verdict = polls.verdict()
+    scope = verdict.scope if isinstance(verdict, Valid) else None
+    assert set(scope.checked if scope else ()) == {invariant.kind for invariant in checked}
+
+
+class _Replica:
+    def __init__(self, first: LogEntry) -> None:
+        self.term, self.role, self.log, self.commit, self.compacted = 1, "follower", [first], 0, 0
+
+    def view(self) -> tuple[Status, list[LogEntry]]:
+        last = self.log[self.commit]
+        status = Status(
+            term=self.term,
+            role=self.role,
+            commit_index=last.index,
+            applied_index=last.index,
+            digest=last.digest,
+        )
+        return status, self.log[self.compacted :]
+
+
+def _step(rng: random.Random, nodes: dict[str, _Replica], leap_max: int) -> str | None:
+    """Take a step of Raft between two of three nodes; return the node that restarts, if any."""
+    name, peer = rng.sample(sorted(nodes), 2)
+    node, other = nodes[name], nodes[peer]
+    if node.role == "leader":
+        index = node.log[-1].index + rng.randint(1, leap_max)
+        node.log.append(LogEntry(index, node.term, rng.getrandbits(32)))
+        if other.term <= node.term and rng.random() < 0.7:
+            other.term, other.role, other.log = node.term, "follower", list(node.log)
+            node.commit, other.commit = len(node.log) - 1, node.commit
+            other.compacted = min(other.compacted, other.commit)
+    elif rng.random() < 0.5:
+        node.term, node.role = node.term + 1, "candidate"
+        is_current = (node.log[-1].term, len(node.log)) >= (other.log[-1].term, len(other.log))
+        if other.term < node.term:
+            other.term, other.role = node.term, "follower"
+            node.role = "leader" if is_current else "candidate"
+    elif rng.random() < 0.5:
+        node.compacted = rng.randint(node.compacted, max(node.commit, node.compacted))
+    else:
+        other.role, other.commit = "follower", other.compacted
+        return peer
+    return None
+
+
+@given(
+    seed=st.integers(0, 2**32),
+    leap_max=st.sampled_from((1, 1, 9)),
+    missing=st.sets(st.sampled_from(Status.__struct_fields__), max_size=2),
+)
+def test_torn_late_and_lost_polls_of_a_lawful_cluster_break_nothing(
+    seed: int, leap_max: int, missing: set[str]
+) -> None:
+    rng, polls = random.Random(seed), Polls()
+    first = LogEntry(rng.choice((0, 1, 2**40)), 1, 0)
+    nodes = {name: _Replica(first) for name in ("n0", "n1", "n2")}
+    for _ in range(15):
+        before = {name: node.view() for name, node in nodes.items()}
+        for _ in range(rng.randint(1, 4)):
+            if (restarted := _step(rng, nodes, leap_max)) is not None:
+                polls.restart(restarted)
+                before[restarted] = nodes[restarted].view()
+        for name, node in nodes.items():
+            (old_status, old_log), (status, log) = before[name], node.view()
+            late = {f: getattr(old_status, f) for f in rng.sample(Status.__struct_fields__, 2)}
+            head = old_log[: rng.randint(0, len(old_log))]
+            torn = head + [entry for entry in log if not head or entry.index > head[-1].index]
+            answers = [(structs.replace(status, **late), torn)] + [(status, log)] * 6
+            for answer, entries in answers[rng.choice((0, 0, 1)) : rng.randint(2, 7)]:
+                polls.answer(
+                    name,
+                    structs.replace(answer, **dict.fromkeys(missing)),
+                    entries if rng.random() < 0.7 else None,
+                    rng.choice((1, 10, 10, 10, 100)) * SECOND // 100,
+                )
+    assert not polls.broken()
