@@ -44,14 +44,15 @@ def states(watch: Watch, *, is_last: bool) -> Iterator[tuple[int, int | str, See
 
     A node that showed two states at one index was applying an entry, and neither counts.  But at
     the end of its last life it is at rest.  An oplog applies entries before they are committed, and
-    may take them back, so a state beyond the commit index does not count either.
+    may take them back, so a state beyond the commit index does not count either.  Nor does one at
+    index 0, where a node may be loading its snapshot.
     """
     stretches = list(watch.stretches(lambda status: (status.applied_index, status.digest)))
     held = Counter(each.status.applied_index for each in stretches if each.held(BRIEFLY_NS))
     for stretch in stretches:
         status = stretch.status
         index, digest, commit_index = status.applied_index, status.digest, status.commit_index
-        if index is None or digest is None or (commit_index is not None and commit_index < index):
+        if not index or digest is None or (commit_index is not None and commit_index < index):
             continue
         if (held[index] == 1 and stretch.held(BRIEFLY_NS)) or (
             is_last and stretch is stretches[-1] and stretch.held(0)

@@ -16,8 +16,6 @@ ENTRIES_MAX: Final = 100_000
 
 _DIGEST_CHARACTERS_MAX: Final = 40
 _NUMBER_END: Final = 2**63
-_LEAPING_MIN: Final = 2**32
-"""Indexes from here on are zxids or timestamps, which leap.  Below it, a gap is a mistake."""
 
 _LEADING: Final = frozenset({LEADER, "leading", "primary", "master"})
 _ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
@@ -51,17 +49,13 @@ def log_of(answer: object) -> list[LogEntry]:
         raise WrongAnswer(f"{answer!r:.80}, not a list of entries (index, term, digest)")
     log: list[LogEntry] = []
     for entry in map(_entry, list(answer)[-ENTRIES_MAX:]):
-        if log and not _may_follow(entry.index, log[-1].index):
+        if log and entry.index <= log[-1].index:
             raise WrongAnswer(
                 f"index {entry.index} after index {log[-1].index}; it must return entries of every"
                 " kind, oldest first"
             )
         log.append(entry)
     return log
-
-
-def _may_follow(index: int, previous: int) -> bool:
-    return index == previous + 1 or (index > previous and index >= _LEAPING_MIN)
 
 
 def _entry(given: object) -> LogEntry:

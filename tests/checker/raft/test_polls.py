@@ -109,16 +109,17 @@ def led(term: int, log: str | None = None, commit: int | None = None) -> Polls:
     return Polls().show("n0", "leader", term, log=log, commit=commit)
 
 
-def committed(log: str = "1/1 2/1 3/1") -> Polls:
-    return led(1, log, _entry(log.split()[-1]).index)
+def committed(log: str = "1/1 2/1 3/1", followers: Iterable[str] = ()) -> Polls:
+    last = max(_entry(text).index for text in log.split())
+    polls = led(1, log, last)
+    for node in followers:
+        polls.show(node, "follower", 1, log=log, commit=last)
+    return polls
 
 
 def agreed(log: str) -> Polls:
     """Return polls in which all of three nodes have committed ``log``."""
-    polls, last = committed(log), _entry(log.split()[-1]).index
-    for node in ("n1", "n2"):
-        polls.show(node, "follower", 1, log=log, commit=last)
-    return polls
+    return committed(log, ("n1", "n2"))
 
 
 BROKEN = {
@@ -232,6 +233,9 @@ LAWFUL = {
     .show("n0", applied=7, digest="a")
     .show("n0", applied=7, digest="b")
     .show("n0", applied=8, digest="b"),
+    "a snapshot that is being loaded": led(1)
+    .show("n0", applied=0, digest="empty")
+    .show("n1", applied=0, digest="half"),
     "a state that will be rolled back": Polls()
     .show("n0", commit=7, applied=7, digest="a")
     .show("n1", commit=6, applied=7, digest="b"),

@@ -159,7 +159,7 @@ async def test_error_of_the_driver_is_no_answer_and_is_told() -> None:
     [
         ("status", lambda _: Status(term=-1), "returned the term -1"),
         ("status", lambda node: node.term, "AttributeError"),
-        ("log", lambda _: [(1, 1, 0), (3, 1, 0)], "returned index 3 after index 1"),
+        ("log", lambda _: [(3, 1, 0), (1, 1, 0)], "returned index 1 after index 3"),
         ("log", lambda _: ((1 // 0, 1, 0) for _ in "x"), "ZeroDivisionError"),
     ],
 )
