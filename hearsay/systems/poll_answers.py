@@ -51,8 +51,8 @@ def log_of(answer: object) -> list[LogEntry]:
     for entry in map(_entry, list(answer)[-ENTRIES_MAX:]):
         if log and entry.index <= log[-1].index:
             raise WrongAnswer(
-                f"index {entry.index} after index {log[-1].index}; it must return entries of every"
-                " kind, oldest first"
+                f"index {entry.index} after index {log[-1].index}; it must return the entries"
+                " oldest first"
             )
         log.append(entry)
     return log

@@ -275,7 +275,7 @@ class System(abc.ABC):
         """Return the entries in the log of ``node``, whole or from a snapshot on, oldest first.
 
         Each is a ``LogEntry`` or a tuple (index, term, digest), and the last is the log's last.
-        Leave none out: only indexes from 2**32 on (zxids, timestamps) may leap.  Hearsay asks as it
+        Leave none out; but indexes may leap, as zxids and timestamps do.  Hearsay asks as it
         does for ``status``, but less often.
         """
         raise NotImplementedError

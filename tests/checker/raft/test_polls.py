@@ -110,6 +110,7 @@ def led(term: int, log: str | None = None, commit: int | None = None) -> Polls:
 
 
 def committed(log: str = "1/1 2/1 3/1", followers: Iterable[str] = ()) -> Polls:
+    """Return polls in which n0, the leader of term 1, and ``followers`` have committed ``log``."""
     last = max(_entry(text).index for text in log.split())
     polls = led(1, log, last)
     for node in followers:
@@ -117,9 +118,7 @@ def committed(log: str = "1/1 2/1 3/1", followers: Iterable[str] = ()) -> Polls:
     return polls
 
 
-def agreed(log: str) -> Polls:
-    """Return polls in which all of three nodes have committed ``log``."""
-    return committed(log, ("n1", "n2"))
+agreed = partial(committed, followers=("n1", "n2"))
 
 
 BROKEN = {
@@ -192,6 +191,8 @@ BROKEN = {
     ),
     "a leader leaps over a commit": (
         agreed("10/1 20/1 30/1")
+        .restart("n1")
+        .restart("n2")
         .show("n1", "leader", 2, log="10/1 20/1 45/2")
         .show("n2", "follower", 2, log="10/1 20/1 45/2"),
         {Invariant.LEADER_COMPLETENESS},
