@@ -96,7 +96,8 @@ TRIALS: Final = (
     Trial(f"--system etcd {_POWER}"),
     Trial(f"--system etcd {_POWER} --set fsync=off", "lost-element"),
     Trial(f"--system postgres {_POWER}"),
-    Trial(f"--system postgres {_POWER} --set fsync=off", "lost-element"),
+    # After a second power loss, it would not even start.
+    Trial(f"--system postgres {_POWER} --time 10 --set fsync=off", "lost-element"),
     Trial(f"--system postgres {_POWER} --set synchronous_commit=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),

@@ -140,11 +140,6 @@ class Etcd(System):
     fsync: bool = True
 
     @property
-    def files(self) -> Sequence[str]:  # type: ignore[override]
-        # Without fsync, it would not recover from losing more, and so not show what it has lost.
-        return System.files if self.fsync else self.target_files
-
-    @property
     def promises(self) -> str:
         return "linearizable" if self.reads == "linearizable" else "monotonic-reads"
 
@@ -165,6 +160,9 @@ class Etcd(System):
 
     def ready(self, node: Node) -> None:
         Client(node).read("ready")  # Only a node with a leader can answer.
+
+    def setup(self, nodes: Sequence[Node]) -> None:
+        """Create nothing; but so the list of members survives a power loss, even without fsync."""
 
     def status(self, node: Node) -> Status:
         with closing(Client(node)) as client:

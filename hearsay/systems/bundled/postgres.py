@@ -100,11 +100,6 @@ class Postgres(System):
     synchronous_commit: bool = True
 
     @property
-    def files(self) -> Sequence[str]:  # type: ignore[override]
-        # Without fsync, it would not recover from losing more, and so not show what it has lost.
-        return System.files if self.fsync else self.target_files
-
-    @property
     def promises(self) -> str:
         if self.reads == "replica" and self.isolation != "read-committed":
             return "snapshot-isolation"
