@@ -97,8 +97,11 @@ from hearsay.workloads.generators.draws import redrawn
 RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""
 
-ANSWER_MARGIN: Final = Nanos(5_000_000_000)
-"""Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree."""
+ANSWER_MARGIN: Final = Nanos(12_000_000_000)
+"""Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree.
+
+A cluster that hangs lets two questions run into their time limits: is it ready, and who waits?
+"""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""

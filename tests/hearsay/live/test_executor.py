@@ -10,7 +10,7 @@ from typing import Any, Self, cast
 
 import pytest
 
-from hearsay.driver.driver import Driver
+from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Write
@@ -27,6 +27,7 @@ from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.base import DeathWatch
+from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.generators.base import Calls
 
@@ -151,3 +152,7 @@ async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path
     assert not any(isinstance(event, FaultBegan) for event in journal.events)
     assert all(isinstance(op.outcome, Ok) for op in history.ops)
     assert [event.settled for event in journal.events if isinstance(event, Settled)] == [True]
+
+
+def test_a_cluster_that_hangs_can_still_be_reported_as_unsettled() -> None:
+    assert ANSWER_MARGIN > 2 * QUESTION_MAX_S * 1e9, "ready() and waits() may both time out"
