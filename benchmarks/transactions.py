@@ -31,7 +31,6 @@ from rich.table import Table
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import TransactionJudgement, check, judge
-from hearsay.checker.transactions.drawing import draw
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.call import Append, Ok, Read, Txn
@@ -299,7 +298,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         columns = synthetic(size)
         yield _timed("from columns", size, lambda c=columns: _judged(c))  # type: ignore[misc]
         one = stale(columns, 10, range(size // 2, size))
-        yield _timed("ten stale reads, with SVG", size, lambda c=one: _drawn(c))  # type: ignore[misc]
+        yield _timed("ten stale reads", size, lambda c=one: _judged(c))  # type: ignore[misc]
         many = stale(columns, size // 100, range(size))
         yield _timed("1 % stale reads", size, lambda c=many: _judged(c))  # type: ignore[misc]
         if size <= 100_000:
@@ -386,17 +385,6 @@ def _found(judgement: TransactionJudgement) -> str:
     kinds = dict.fromkeys(finding.kind for finding in judgement.findings)
     undecided = f"; undecided: {judgement.undecided}" if judgement.undecided else ""
     return (", ".join(kinds) or "nothing found") + undecided
-
-
-def _drawn(columns: TxnColumns) -> str:
-    judgement = judge(columns, "append", DEFAULT_MODELS, Budget())
-    cycle = next((finding for finding in judgement.findings if finding.steps), None)
-    drawn = (
-        ""
-        if cycle is None
-        else f"; SVG has {len(''.join(draw(cycle, judgement.words))):,} characters"
-    )
-    return _found(judgement) + drawn
 
 
 def main() -> None:

@@ -17,6 +17,7 @@ from typing import (
 )
 
 from hearsay.checker.verdict import Observations, Verdict
+from hearsay.histories.abridging import WHOLE_MAX, abridge, describe_difference
 from hearsay.histories.call import Call, GenerateId, Ok, Txn
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History
@@ -153,7 +154,7 @@ class Model(Generic[State]):
     def describe(self, state: State) -> str:
         """Return ``state`` in a few words, for the evidence of a violation.  Optional."""
         try:
-            return describe_value(freeze(state))
+            return abridge(freeze(state))
         except NotAValue:
             return repr(state)
 
@@ -184,7 +185,11 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
         got = frozenset(got)
     if identity(got) == identity(right):
         return None
-    return Inconsistent(f"the model answers {describe_value(right)}")
+    said = f"the model answers {abridge(right)}"
+    is_long = isinstance(right, tuple | frozenset) and len(right) > WHOLE_MAX
+    if is_long and isinstance(got, tuple | frozenset):
+        said += f", but this answer {describe_difference(got, right)}"
+    return Inconsistent(said)
 
 
 class ValueModel(Protocol):

@@ -79,6 +79,8 @@ class Anomaly:
         given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
             answers before them".
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
+        elements: The elements of a list or set that are missing or differ, printed. Long answers
+            are shown around them; by default, around those that ``evidence`` adds or removes.
         logs: Excerpts of two logs that should agree, for a broken invariant of a replicated log.
     """
 
@@ -95,6 +97,7 @@ class Anomaly:
     culprit: int | None = None
     order: tuple[int, ...] = ()
     cycle: tuple[Dependency, ...] = ()
+    elements: tuple[str, ...] = ()
     logs: TwoLogs | None = None
     given: str = ""
     headline: str = ""

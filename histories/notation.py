@@ -65,6 +65,9 @@ from hearsay.histories.values import same
 Clock: TypeAlias = Callable[[Nanos], str]
 """A function that formats a time as text."""
 
+Describe: TypeAlias = Callable[[object], str]
+"""A function that prints a value, in full or abridged."""
+
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
 """A threshold for guessing whether a history's times are nanoseconds or just 0, 1, 2, ...
@@ -139,14 +142,15 @@ def describe_key(key: str) -> str:
     return key if _PLAIN_KEY.fullmatch(key) else json.dumps(key)
 
 
-def describe_outcome(call: Call, outcome: Outcome) -> str:
+def describe_outcome(call: Call, outcome: Outcome, describe: Describe = describe_value) -> str:
     """Return an outcome as text, such as ``-> 3``, ``ok`` or ``failed (why)``.
 
-    A compare-and-set gives ``swapped``, or ``saw 3`` if it found another value.
+    A compare-and-set gives ``swapped``, or ``saw 3`` if it found another value.  ``describe``
+    prints each value of the answer.
     """
     match outcome:
         case Ok(values=values):
-            return _describe_answers(call, values)
+            return _describe_answers(call, values, describe)
         case Failed(reason=reason):
             return "failed" + _parenthesis(reason)
         case Indeterminate(reason=reason):
@@ -155,14 +159,14 @@ def describe_outcome(call: Call, outcome: Outcome) -> str:
             assert_never(outcome)
 
 
-def _describe_answers(call: Call, values: tuple[Value, ...]) -> str:
+def _describe_answers(call: Call, values: tuple[Value, ...], describe: Describe) -> str:
     if values == (UNTOLD,) and isinstance(call, CompareAndSet | Remove):
         return "mismatch" if isinstance(call, CompareAndSet) else "ok"
     if isinstance(call, CompareAndSet) and len(values) == 1:
         swapped = same(values[0], call.expected)
         return "swapped" if swapped else f"saw {describe_value(values[0])}"
     if values:
-        return f"-> {' | '.join(map(describe_value, values))}"
+        return f"-> {' | '.join(map(describe, values))}"
     return "nothing" if isinstance(call, Dequeue) else "ok"
 
 
@@ -170,7 +174,7 @@ def _parenthesis(reason: str) -> str:
     return f" ({' '.join(reason.split())})" if reason.strip() else ""
 
 
-def describe_op(op: Op, clock: Clock | None = None) -> str:
+def describe_op(op: Op, clock: Clock | None = None, describe: Describe = describe_value) -> str:
     """Return an operation as one line, as in ``process 4: read k7 -> 3 [1.204 s, 1.209 s]``.
 
     The node that was asked is named if it is known: ``process 4 at n1: read k7 -> 3 ...``.  Times
@@ -179,9 +183,10 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
     Args:
         op: The operation to print.
         clock: Formats the times; by default ``clock_for([op])``.
+        describe: Prints each value of the answer.
     """
     clock = clock or clock_for([op])
-    outcome = describe_outcome(op.call, op.outcome)
+    outcome = describe_outcome(op.call, op.outcome, describe)
     joint = " " if outcome.startswith("->") else ": "
     what, clock = ("events ", str) if clock is event_number else ("", clock)
     ended = "?" if op.completed == FOREVER else clock(op.completed)

@@ -11,6 +11,7 @@ from hearsay.checker.base import calls_that_saw_nothing
 from hearsay.checker.verdict import Anomaly, Observations
 from hearsay.histories.call import Ok, Read, Txn, Value
 from hearsay.histories.history import History
+from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.values import same
 
@@ -58,8 +59,9 @@ def anomaly(
     details: Iterable[str] = (),
     *,
     headline: str = "",
+    elements: Iterable[object] = (),
 ) -> Anomaly:
-    """Return an anomaly with ``ops`` as its evidence."""
+    """Return an anomaly with ``ops`` as its evidence; ``elements`` are missing or differ."""
     return Anomaly(
         kind=kind,
         source=source,
@@ -67,6 +69,7 @@ def anomaly(
         explanation=explanation,
         details=tuple(details),
         headline=headline,
+        elements=tuple(map(describe_value, elements)),
     )
 
 

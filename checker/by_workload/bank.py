@@ -14,6 +14,7 @@ from math import isfinite
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Seen, Tally, anomaly, snapshots
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.abridging import WHOLE_MAX
 from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
@@ -126,11 +127,16 @@ def _number(amount: Fraction | int) -> str:
 
 def _lines(read: Mapping[str, Value], before: Mapping[str, Value] | None = None) -> Iterator[str]:
     """Yield lines that show the balances in ``read``, and how they differ from ``before``."""
-    yield "snapshot: " + _in_words(read)
-    if before is not None:
+    if before is None:
+        yield "snapshot: " + _in_words(read)
+        return
+    changed = {key: read[key] for key in read if read[key] != before.get(key)}
+    if len(read) <= WHOLE_MAX:
+        yield "snapshot: " + _in_words(read)
         yield "last correct snapshot: " + _in_words(before)
-        changed = {key: read[key] for key in read if read[key] != before.get(key)}
-        yield "changed since: " + _in_words(changed)
+    else:
+        yield "in the last correct snapshot: " + _in_words({k: before.get(k) for k in changed})
+    yield "changed since: " + _in_words(changed)
 
 
 def _in_words(read: Mapping[str, Value]) -> str:

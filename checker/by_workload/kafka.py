@@ -20,7 +20,7 @@ from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, ProcessId, precedes
 from hearsay.histories.values import identity
 
@@ -278,7 +278,7 @@ class _Log:
             if message.polled is not None:
                 sends = [*message.attempts, *filter(None, [message.refused])]
                 seen = f"{_message(message)} was polled from {self._name}"
-                if wrong := without_origin(message.polled, sends, seen, _TERMS):
+                if wrong := without_origin(message.polled, sends, seen, _TERMS, message.value):
                     yield wrong
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
@@ -343,7 +343,7 @@ class _Log:
 
     def _anomaly(self, kind: str, ops: Iterable[Op], text: str) -> Anomaly:
         ops = list({op.index: op for op in ops}.values())
-        return anomaly(kind, _SOURCE, ops, text, [describe_op(op)[:200] for op in ops[:5]])
+        return anomaly(kind, _SOURCE, ops, text)
 
 
 def _message(message: _Message) -> str:

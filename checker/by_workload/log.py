@@ -20,9 +20,9 @@ from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, value_of
 
 _SOURCE = "Herlihy & Wing 1990, for a log"
 _TERMS: Final = Terms.alike(_SOURCE, "appended", "unexpected-entry")
@@ -127,8 +127,12 @@ class _Log:
                 name = identity(value)
                 known, by = self.at.setdefault(place, (name, op))
                 if known != name:
-                    text = f"entry {place} of {describe_key(self.key)} differs between two reads"
-                    yield self._anomaly("diverging-logs", (by, op), text)
+                    text = (
+                        f"entry {place} of {describe_key(self.key)} differs between two reads:"
+                        f" {describe_value(value_of(known))} in one, {describe_value(value)} in the"
+                        " other"
+                    )
+                    yield self._anomaly("diverging-logs", (by, op), text, value_of(known), value)
                     break
                 if name == EMPTY:
                     self.empty.add(place)
@@ -142,13 +146,13 @@ class _Log:
                         f"{describe_value(value)} is in {describe_key(self.key)} twice, "
                         f"as entry {self.places[name]} and as entry {place}"
                     )
-                    yield self._anomaly("duplicated-entry", (op,), text)
+                    yield self._anomaly("duplicated-entry", (op,), text, value)
                     break
                 # The first read to begin need not be the first to end.
                 if by is op or op.completed < by.completed:
                     seen = f"{describe_value(value)} was read from {describe_key(self.key)}"
                     yield from filter(
-                        None, [without_origin(op, senders.get(name, ()), seen, _TERMS)]
+                        None, [without_origin(op, senders.get(name, ()), seen, _TERMS, value)]
                     )
 
     def wrong_batches(self) -> Iterator[Anomaly]:
@@ -255,5 +259,5 @@ class _Log:
         )
         return self._anomaly("lost-entry", (op, later), text)
 
-    def _anomaly(self, kind: str, ops: tuple[Op, ...], text: str) -> Anomaly:
-        return anomaly(kind, _SOURCE, ops, text, [describe_op(op)[:200] for op in ops])
+    def _anomaly(self, kind: str, ops: tuple[Op, ...], text: str, *elements: Value) -> Anomaly:
+        return anomaly(kind, _SOURCE, ops, text, elements=elements)

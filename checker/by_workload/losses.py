@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.ending import final_reads, has_ending, steps_of, values_read
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op
+from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.values import identity, same
 
@@ -84,7 +84,6 @@ def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = Fals
                 (change, read),
                 f"a final read of {describe_key(key)} by process {read.process} lacks a change that"
                 f" was acknowledged to process {change.process}",
-                (describe_op(change)[:200], describe_op(read)[:200]),
             )
             for key, change, read in lost
         )

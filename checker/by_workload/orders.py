@@ -244,5 +244,4 @@ def _reversed(op: Op, missed: Op, latest: Op) -> Anomaly:
         (op, missed, latest),
         f"process {op.process} saw the write of process {latest.process} but not that of process "
         f"{missed.process}, although the missed write had ended before the seen one began",
-        map(describe_op, (missed, latest, op)),
     )

@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 
 from hearsay.checker.by_workload.answers import anomaly, elements_of
 from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Add, Append, Failed, Ok, Read, Write
+from hearsay.histories.call import Add, Append, Failed, Ok, Read, Value, Write
 from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import identity
 
@@ -40,12 +40,15 @@ class Terms(NamedTuple):
 REGISTERS: Final = Terms("Adya 1999", "wrote", "thin-air-read", "G1a", "premature-read")
 
 
-def without_origin(read: Op, writes: Sequence[Op], seen: str, terms: Terms) -> Anomaly | None:
+def without_origin(
+    read: Op, writes: Sequence[Op], seen: str, terms: Terms, *elements: Value
+) -> Anomaly | None:
     """Return an anomaly unless one of ``writes`` can be the origin of what ``read`` saw.
 
     Args:
         writes: All operations that tried to write that value, whatever their outcome.
         seen: A clause that says what was seen: "3 is in s".
+        elements: What was seen, if it is an element of a collection.
     """
     possible = [write for write in writes if not isinstance(write.outcome, Failed)]
     if any(not precedes(read, write) for write in possible):
@@ -58,7 +61,7 @@ def without_origin(read: Op, writes: Sequence[Op], seen: str, terms: Terms) -> A
         kind, ops, text = terms.failed, (writes[0], read), f", although {call} had failed"
     else:
         kind, ops, text = terms.unwritten, (read,), f", but nobody {terms.wrote} it"
-    return anomaly(kind, terms.source, ops, seen + text, (describe_op(op)[:200] for op in ops))
+    return anomaly(kind, terms.source, ops, seen + text, elements=elements)
 
 
 def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator[Anomaly]:
@@ -93,5 +96,5 @@ def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator
                     continue
                 checked.add(name)
                 seen = f"{describe_value(element)} was read from {describe_key(key)}"
-                if wrong := without_origin(op, writes.get(name, ()), seen, terms):
+                if wrong := without_origin(op, writes.get(name, ()), seen, terms, element):
                     yield wrong

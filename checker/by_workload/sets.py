@@ -129,7 +129,7 @@ class _Set:
             if len(set(names)) < len(names):
                 twice = next(value for at, value in enumerate(members) if names[at] in names[:at])
                 text = f"{describe_value(twice)} is in {describe_key(self.key)} more than once"
-                yield anomaly("duplicated-element", _SOURCE, (op,), text)
+                yield anomaly("duplicated-element", _SOURCE, (op,), text, elements=[twice])
 
     def missed(self, element: _Element) -> list[Op]:
         """Return the reads that lack an element that was known to be there when they began."""

@@ -24,7 +24,7 @@ from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Nanos, Op, precedes
 from hearsay.histories.values import identity
 
@@ -286,4 +286,4 @@ class _Log:
 
     def _anomaly(self, kind: str, ops: Iterable[Op], text: str) -> Anomaly:
         ops = list({op.index: op for op in ops}.values())
-        return anomaly(kind, _SOURCE, ops, text, [describe_op(op)[:200] for op in ops[:5]])
+        return anomaly(kind, _SOURCE, ops, text)

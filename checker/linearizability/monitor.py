@@ -12,6 +12,7 @@ from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Anomaly
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
 from hearsay.histories.notation import clock_for, describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
@@ -160,7 +161,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
         source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(
-            f"{where}{describe_op(counterexample.op, clock)} is impossible:"
+            f"{where}{describe_op(counterexample.op, clock, abridge)} is impossible:"
             " after the "
             f"{counterexample.explained:,} earlier answers, the state can only be {states}"
         ),

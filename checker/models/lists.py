@@ -7,9 +7,9 @@ from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
-from hearsay.checker.models.store import describe_identity
+from hearsay.checker.models.store import describe_identity, wrong_read
+from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Append, Call, Ok, Read
-from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 ListState: TypeAlias = tuple[Hashable, ...]
@@ -33,9 +33,7 @@ class AppendList(Model[ListState]):
             case Read():
                 if outcome is None or _elements(outcome) == state:
                     return state
-                answer = describe_value(outcome.values[0])
-                was = self.describe(state)
-                return Inconsistent(f"the list was {was}, the read answered {answer}")
+                return wrong_read("list", outcome.values[0], state)
             case _:
                 raise ForeignCall(self.name, call)
 
@@ -57,7 +55,7 @@ class AppendList(Model[ListState]):
         return tuple(identity(element) for element in outcome.values[0])
 
     def describe(self, state: ListState) -> str:
-        return "[" + ", ".join(describe_identity(element) for element in state) + "]"
+        return f"[{excerpt([describe_identity(element) for element in state])}]"
 
 
 def _elements(outcome: Ok) -> Hashable:

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias
 from hearsay.checker.base import Choice, Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.store import describe_identity
+from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity, value_of
@@ -80,7 +81,7 @@ class Queue(_Container):
                 raise ForeignCall(self.name, call)
 
     def describe(self, state: QueueState) -> str:
-        return "[" + ", ".join(describe_identity(element) for element in state) + "]"
+        return f"[{excerpt([describe_identity(element) for element in state])}]"
 
     def _with(self, state: QueueState, element: Hashable) -> QueueState:
         return *state, element
@@ -138,7 +139,7 @@ class UnorderedQueue(_Container):
         return super().observes_only(call, None)
 
     def describe(self, state: QueueState) -> str:
-        return "{" + ", ".join(describe_identity(element) for element in state) + "}"
+        return f"{{{excerpt([describe_identity(element) for element in state])}}}"
 
 
 def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:

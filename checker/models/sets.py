@@ -7,7 +7,8 @@ from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
-from hearsay.checker.models.store import describe_identity
+from hearsay.checker.models.store import describe_identity, wrong_read
+from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import (
     UNTOLD,
     Add,
@@ -53,9 +54,7 @@ class SetModel(Model[SetState]):
             case Read():
                 if outcome is None or _is_all(outcome.values[0], state):
                     return state
-                answer = describe_value(outcome.values[0])
-                was = self.describe(state)
-                return Inconsistent(f"the set was {was}, the read answered {answer}")
+                return wrong_read("set", outcome.values[0], state)
             case _:
                 raise ForeignCall(self.name, call)
 
@@ -94,7 +93,7 @@ class SetModel(Model[SetState]):
                 return ()
 
     def describe(self, state: SetState) -> str:
-        return "{" + ", ".join(sorted(describe_identity(element) for element in state)) + "}"
+        return f"{{{excerpt(sorted(map(describe_identity, state)))}}}"
 
 
 class RepeatingSet(SetModel):

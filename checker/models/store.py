@@ -7,6 +7,7 @@ from typing import TypeAlias, assert_never
 
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
+from hearsay.histories.abridging import describe_difference
 from hearsay.histories.call import Append, Call, Ok, Poll, Read, Send, Txn, Write
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import identity, value_of
@@ -121,3 +122,12 @@ def _is_list(value: Hashable) -> bool:
 def describe_identity(value: Hashable) -> str:
     """Describe as text the original value behind ``value``, a result of ``identity``."""
     return describe_value(value_of(value))
+
+
+def wrong_read(whole: str, answer: object, held: Iterable[Hashable]) -> Inconsistent:
+    """Say how a read differs from a list or set (``whole``) with these ``identity`` elements."""
+    if not isinstance(answer, tuple | None):
+        return Inconsistent(f"the read answered {describe_value(answer)}, which is no {whole}")
+    values = map(value_of, held)
+    due = sorted(values, key=describe_value) if isinstance(held, frozenset) else values
+    return Inconsistent(f"the read {describe_difference(answer or (), due)}")

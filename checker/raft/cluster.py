@@ -304,13 +304,17 @@ class Cluster:
         for entry in self._foreign:
             assert entry.seen is not None, "an entry has no record of who appended it"
             original = written.get((entry.index, entry.term))
+            logs = None
+            if original is not None:
+                leader = (f"leader of term {entry.term}", original)
+                logs = side_by_side(leader, (entry.seen.node, entry), entry.index)
             findings.report(
                 Invariant.FROM_LEADERS,
                 f"{entry.seen.node} {self._foreignness(entry, original)}",
                 None if original is None else original.seen,
                 entry.seen,
                 blamed=entry.seen,
-                logs=original and side_by_side(("the leader", original), (entry.seen.node, entry)),
+                logs=logs,
             )
 
     def _foreignness(self, entry: Prefix, original: Prefix | None) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 from types import MappingProxyType
 from typing import Final
@@ -108,6 +109,7 @@ class Finding:
         steps: The edges of the cycle, if the anomaly is a cycle. ``details`` then ends with one
             line of explanation for each edge.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
+        elements: The printed elements of a list that are missing or differ.
     """
 
     kind: str
@@ -117,6 +119,7 @@ class Finding:
     steps: tuple[Step, ...] = ()
     alternatives: tuple[tuple[Step, ...], ...] = ()
     headline: str = ""
+    elements: tuple[str, ...] = ()
 
     def anomaly(self, inferred: Inferred, kinds: Sequence[str], models: Iterable[str]) -> Anomaly:
         """Convert this finding to an ``Anomaly``, whose last detail names the violated models.
@@ -128,27 +131,28 @@ class Finding:
         hit = [m for m in models if m not in weakest and not implied_by(m).isdisjoint(weakest)]
         such_as = f", such as {join_names(hit)}" if hit else ""
         names = f"; also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
+        reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
             source=SOURCES.get(self.kind, _ADYA),
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.sentence,
             details=(*self.details, f"breaks {levels_broken(weakest)}{such_as}{names}"),
-            cycle=tuple(self._dependencies(inferred.columns)),
+            cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
+            elements=self.elements,
             headline=self.headline,
         )
 
-    def _dependencies(self, columns: TxnColumns) -> Iterator[Dependency]:
-        for step, why in zip(
-            self.steps, self.details[len(self.details) - len(self.steps) :], strict=True
-        ):
-            yield Dependency(
-                earlier=int(columns.index[step.src]),
-                later=int(columns.index[step.dst]),
-                kind=EDGE_NAMES[step.kind],
-                key="" if step.key < 0 else describe_key(columns.keys[step.key]),
-                why=why,
-            )
+
+def dependency_of(columns: TxnColumns, step: Step, why: str = "") -> Dependency:
+    """Return an edge between two rows of ``columns`` as an edge between operations."""
+    return Dependency(
+        earlier=int(columns.index[step.src]),
+        later=int(columns.index[step.dst]),
+        kind=EDGE_NAMES[step.kind],
+        key="" if step.key < 0 else describe_key(columns.keys[step.key]),
+        why=why,
+    )
 
 
 def levels_broken(weakest: Sequence[str]) -> str:
@@ -339,7 +343,9 @@ class _Reads:
     def _seen(self, m: int) -> list[int]:
         return [int(v) for v in self._columns.seen[slice(*self._columns.seen_offset[m : m + 2])]]
 
-    def _finding(self, m: int, kind: str, rows: tuple[int, ...], sentence: str) -> Finding:
+    def _finding(
+        self, m: int, kind: str, rows: tuple[int, ...], sentence: str, *versions: int
+    ) -> Finding:
         headline = f"{self._words.processes(rows[0])}{sentence.removeprefix('T1')}"
         if len(rows) > 1:
             headline = headline.replace(" but T2", f" but {self._words.processes(rows[1])}", 1)
@@ -349,6 +355,7 @@ class _Reads:
             sentence=sentence,
             details=tuple(self._words.name_transactions(rows, {int(self._columns.key[m])})),
             headline=headline,
+            elements=tuple(map(self._words.value, versions)),
         )
 
     def garbage(self, m: int) -> Finding:
@@ -358,7 +365,7 @@ class _Reads:
         if self._words.lacks_initial(m) or self._columns.values[version] is None:
             why = f"it began as {self._words.initial(int(self._columns.key[m]))}, and {why}"
         sentence = f"{self._read(m, version)}, but {why}"
-        return self._finding(m, "garbage-read", (self._row(m),), sentence)
+        return self._finding(m, "garbage-read", (self._row(m),), sentence, version)
 
     def explain_aborted(self, m: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
@@ -373,6 +380,7 @@ class _Reads:
             (self._row(m), row),
             f"{self._read(m, version)}, but T2, which wrote {self._words.value(version)}, "
             f"had failed",
+            version,
         )
 
     def intermediate(self, m: int) -> Finding:
@@ -425,7 +433,10 @@ class _Reads:
             (self._row(m), self._row(other)),
             f"{self._read(m, one)}, but T2 read {self._words.describe_read(other, two)}:"
             " the two lists "
-            f"first differ at position {place}",
+            f"first differ at position {place}, with {self._words.value(one)} and"
+            f" {self._words.value(two)}",
+            one,
+            two,
         )
 
     def explain_disordered(self, m: int) -> Finding:
@@ -442,6 +453,8 @@ class _Reads:
             (row, self._row(other)),
             f"T1 appended {one} to {self._words.key(key)} and then {two}, but T2 read "
             f"{self._words.describe_read(other, later)}: {two} {wrong} {one}",
+            earlier,
+            later,
         )
 
     def duplicates(self) -> Iterator[Finding]:
@@ -471,8 +484,9 @@ class _Reads:
                 m,
                 "duplicate-elements",
                 (self._row(m),),
-                f"{self._read(m)}, which has {self._words.value(version)} twice, although it was "
-                "written only once",
+                f"{self._read(m)}, which has {self._words.value(version)} twice, although it "
+                "was written only once",
+                version,
             )
             if len(shown) == EXAMPLES_MAX:
                 return

@@ -215,7 +215,7 @@ class Words:
             if not seen:
                 return (
                     f"{one} appended {self.value(earlier[-1])} to {key}, and {other} appended "
-                    f"{self.value(later[-1])}, after every element that any read of {key} saw"
+                    f"{self.value(later[0])}, after every element that any read of {key} saw"
                 )
             before = max(
                 (v for v in earlier if self._inferred.position[v] >= 0),
@@ -263,7 +263,7 @@ class Words:
                     what = f"{read}, without the {self.value(missed[0])} that {other} appended"
                     return what, f", as {self._witness(step.key, missed[0])} shows"
                 if unseen:
-                    what = f"{read}, without the {self.value(unseen[-1])} that {other} appended"
+                    what = f"{read}, without the {self.value(unseen[0])} that {other} appended"
                     return what, " (no read ever saw it)"
             elif version not in later:
                 what = f"{read}, not the {self.value(later[-1])} that {other} wrote"

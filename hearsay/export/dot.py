@@ -6,6 +6,7 @@ show the dependency cycle if there is one, and otherwise the real-time order of 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from textwrap import wrap
 from typing import Final
@@ -14,7 +15,9 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_call, describe_outcome
 from hearsay.histories.op import Op
-from hearsay.report.wording import visible
+from hearsay.report.cycle_drawing import names_in_cycle
+from hearsay.report.cycle_steps import boxes_of
+from hearsay.report.wording import abridger, elements_at_issue, visible
 
 TITLE_WIDTH: Final = 80
 
@@ -28,40 +31,45 @@ def dot(history: History, anomalies: Sequence[Anomaly]) -> Iterator[str]:
     for number, anomaly in enumerate(anomalies):
         if not anomaly.evidence:
             continue
-        ops = [history.op(index) for index in anomaly.evidence]
         yield f"  subgraph cluster_{number} {{"
         title = "\n".join(wrap(f"{anomaly.kind}: {anomaly.explanation}", TITLE_WIDTH))
         yield f"    label={_quoted(title)};"
-        yield from (f"    {line}" for line in _nodes(number, ops, anomaly.culprit))
-        yield from (f"    {line}" for line in _edges(number, ops, anomaly))
+        lines = (_cycle if anomaly.cycle else _order)(number, anomaly, history)
+        yield from (f"    {line}" for line in lines)
         yield "  }"
     yield "}"
 
 
-def _nodes(number: int, ops: Sequence[Op], culprit: int | None) -> Iterator[str]:
-    clock = clock_for(ops)
+def _cycle(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
+    """Yield a record with a field for each step of a transaction, and edges between the fields."""
+    boxes = boxes_of(anomaly.cycle, history, names_in_cycle(anomaly))
+    for box in boxes:
+        # In a record, these signs divide the fields and name them.
+        texts = (re.sub(r"[{}|<>]", r"\\\g<0>", _quoted(line)[1:-1]) for line in box.lines)
+        fields = "|".join(f"<s{place}> {text}" for place, text in enumerate(texts))
+        yield f'a{number}_{box.edge.earlier} [shape=record, label="{fields}"];'
+    for box, following in zip(boxes, [*boxes[1:], boxes[0]], strict=True):
+        edge = box.edge
+        label = _quoted(f"{edge.kind} {edge.key}".strip())
+        style = f"color={_quoted(_COLOURS[edge.kind])}" if edge.kind in _COLOURS else "style=dashed"
+        yield (
+            f"a{number}_{edge.earlier}:s{box.left} -> a{number}_{edge.later}:s{following.entered}"
+            f" [label={label}, {style}, tooltip={_quoted(edge.why)}];"
+        )
+
+
+def _order(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
+    """Yield a node for each operation, and edges for their order in real time."""
+    ops = [history.op(index) for index in anomaly.evidence]
+    clock, elements = clock_for(ops), elements_at_issue(anomaly, history)
     for op in ops:
+        answer = describe_outcome(op.call, op.outcome, abridger(op, elements))
         text = (
             f"op {op.index}, process {op.process}\n{describe_call(op.call)}\n"
-            f"{describe_outcome(op.call, op.outcome)}\nfrom {clock(op.invoked)}"
+            f"{answer}\nfrom {clock(op.invoked)}"
         )
-        colour = ", color=red, penwidth=2" if op.index == culprit else ""
+        colour = ", color=red, penwidth=2" if op.index == anomaly.culprit else ""
         yield f"a{number}_{op.index} [label={_quoted(text)}{colour}];"
-
-
-def _edges(number: int, ops: Sequence[Op], anomaly: Anomaly) -> Iterator[str]:
-    if anomaly.cycle:
-        for edge in anomaly.cycle:
-            label = f"{edge.kind} {edge.key}".strip()
-            style = (
-                f"color={_quoted(_COLOURS[edge.kind])}" if edge.kind in _COLOURS else "style=dashed"
-            )
-            why = _quoted(edge.why)
-            yield (
-                f"a{number}_{edge.earlier} -> a{number}_{edge.later}"
-                f" [label={_quoted(label)}, {style}, tooltip={why}];"
-            )
-        return
     for earlier, later in _immediately_before(ops):
         yield f"a{number}_{earlier.index} -> a{number}_{later.index} [style=dashed, label=before];"
 

@@ -414,19 +414,23 @@ def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path
     Raises:
         BadInput: The folder cannot be written.
     """
-    from hearsay.checker.transactions.drawing import draw
+    from hearsay.checker.transactions.anomalies import dependency_of
+    from hearsay.report.cycle_drawing import picture
 
     (checker,) = (each for each in spec.checkers if isinstance(each, TransactionChecker))
     judgement = checker.judgement(history, budget)
-    cycles = [
-        (finding.kind, picture)
-        for finding in judgement.findings
-        for picture in draw(finding, judgement.words)
-    ]
+    columns = judgement.inferred.columns
+    cycles: list[tuple[str, str]] = []
+    for finding in judgement.findings:
+        names = {int(columns.index[row]): f"T{n}" for n, row in enumerate(finding.txns, start=1)}
+        # A finding that rules out both orders of two writes has a cycle for each order.
+        for steps in filter(None, (finding.steps, *finding.alternatives)):
+            cycle = [dependency_of(columns, step) for step in steps]
+            cycles.append((finding.kind, picture(cycle, history, names, finding.sentence)))
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        for number, (kind, picture) in enumerate(cycles, start=1):
-            replace_file(folder / f"{number:02}-{kind}.svg", picture.encode())
+        for number, (kind, svg) in enumerate(cycles, start=1):
+            replace_file(folder / f"{number:02}-{kind}.svg", f"{svg}\n".encode())
     except OSError as error:
         raise BadInput(f"--draw {folder}: {error.strerror}") from error
 

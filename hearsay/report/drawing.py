@@ -13,12 +13,17 @@ from typing import Final
 
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.report.wording import describe_answer, describe_call, describe_interval
+from hearsay.report.wording import (
+    abridger,
+    describe_answer,
+    describe_call,
+    describe_interval,
+)
 
 OPS_MAX: Final = 40
 """If there are more operations than this, only the last ones to complete are drawn."""
 
-LABEL_MAX: Final = 40
+LABEL_MAX: Final = 56
 CHAR_PX: Final = 7.3
 CAPTION_CHAR_PX: Final = 6.0
 STEP_PX: Final = 26.0
@@ -85,12 +90,18 @@ def offending_index(ops: Sequence[Op]) -> int | None:
 
 
 def draw(
-    history: History, evidence: Sequence[int], culprit: int | None = None, *, is_timed: bool = True
+    history: History,
+    evidence: Sequence[int],
+    culprit: int | None = None,
+    *,
+    is_timed: bool = True,
+    elements: Sequence[str] = (),
 ) -> Drawing | None:
     """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
 
     ``culprit`` is the op to mark, by default the last to complete. ``is_timed`` is true if the
-    history's times are nanoseconds, and false if they are just sequence numbers.
+    history's times are nanoseconds, and false if they are just sequence numbers.  Long
+    answers are shown around the printed ``elements``.
     """
     named = frozenset(evidence)
     found = [op for op in history.ops if op.index in named]
@@ -101,11 +112,20 @@ def draw(
     processes = list(dict.fromkeys(op.process for op in ops))
     row_of = {process: row for row, process in enumerate(processes)}
     captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
-    place, right = _places(ops, captions)
+    answers = [describe_answer(op.call, op.outcome, abridger(op, elements)) for op in ops]
+    place, right = _places(ops, list(map(_width_of, ops, answers, captions)))
     offending = culprit if culprit in {op.index for op in ops} else offending_index(ops)
     bars = tuple(
-        _bar(op, caption, row=row_of[op.process], place=place, right=right, offending=offending)
-        for op, caption in zip(ops, captions, strict=True)
+        _bar(
+            op,
+            answer,
+            caption,
+            row=row_of[op.process],
+            place=place,
+            right=right,
+            offending=offending,
+        )
+        for op, answer, caption in zip(ops, answers, captions, strict=True)
     )
     guides = next(
         ((place[op.invoked], place[op.completed]) for op in ops if op.index == offending), ()
@@ -123,12 +143,11 @@ def draw(
     )
 
 
-def _places(ops: Sequence[Op], captions: Sequence[str]) -> tuple[Mapping[int, float], float]:
+def _places(ops: Sequence[Op], widths: Sequence[float]) -> tuple[Mapping[int, float], float]:
     """Return the x position of each invocation and completion time, and the drawing's right edge.
 
-    The positions are as close together as the labels allow.
+    The positions are as close together as the least ``widths`` of the bars allow.
     """
-    widths = [_width_of(op, caption) for op, caption in zip(ops, captions, strict=True)]
     instants = sorted({t for op in ops for t in (op.invoked, op.completed) if t != FOREVER})
     place: dict[int, float] = {}
     x = GUTTER_PX
@@ -149,13 +168,14 @@ def _places(ops: Sequence[Op], captions: Sequence[str]) -> tuple[Mapping[int, fl
     return place, max([x, WIDTH_MIN_PX, *open_ends])
 
 
-def _width_of(op: Op, caption: str) -> float:
-    label = max(len(_cut(describe_call(op.call))), len(_cut(describe_answer(op.call, op.outcome))))
+def _width_of(op: Op, answer: str, caption: str) -> float:
+    label = max(len(_cut(describe_call(op.call))), len(_cut(answer)))
     return max(label * CHAR_PX + 2 * PADDING_PX, len(caption) * CAPTION_CHAR_PX)
 
 
 def _bar(
     op: Op,
+    answer: str,
     caption: str,
     *,
     row: int,
@@ -167,7 +187,6 @@ def _bar(
     x = place[op.invoked]
     end = right if is_open else place[op.completed]
     call = describe_call(op.call)
-    answer = describe_answer(op.call, op.outcome)
     return Bar(
         x=x,
         y=TOP_PX + ROW_PX * row,

@@ -31,7 +31,7 @@ from hearsay.report.payload import (
     sample_of,
     to_script_json,
 )
-from hearsay.report.wording import visible
+from hearsay.report.wording import elements_at_issue, visible
 from hearsay.runs.verdict_file import word
 
 SCRIPT: Final = "report.js"
@@ -214,12 +214,17 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             checker=_finder_of(anomaly, report),
             rule=anomaly.rule or rule_broken_by(anomaly.kind),
             span=span,
-            drawing=None
-            if anomaly.cycle
-            else draw(history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed),
+            drawing=None if anomaly.cycle else _drawing(anomaly, report),
             cycle=draw_cycle(anomaly, history),
         )
         for number, (span, anomaly) in enumerate([*firsts, *others][:ANOMALIES_MAX])
+    )
+
+
+def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
+    history, elements = report.history, elements_at_issue(anomaly, report.history)
+    return draw(
+        history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
     )
 
 

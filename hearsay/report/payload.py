@@ -19,6 +19,7 @@ from hearsay.histories.call import Call, Txn, function_of, key_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_number
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
@@ -28,8 +29,10 @@ from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
 from hearsay.report.packing import pack
 from hearsay.report.wording import (
+    abridger,
     describe_answer,
     describe_call,
+    elements_at_issue,
     shorten,
 )
 from hearsay.system_under_test.control import Link
@@ -202,11 +205,15 @@ def keys_of(call: Call) -> tuple[str, ...]:
 
 
 def ops_payload(
-    sample: Sample, evidence: frozenset[int], routes: Mapping[int, str]
+    sample: Sample,
+    evidence: frozenset[int],
+    routes: Mapping[int, str],
+    elements: Mapping[int, Sequence[str]],
 ) -> dict[str, Json]:
     """Return one packed column for each property of the operations.
 
-    Some columns hold indices into lists that the result also contains:
+    ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
+    hold indices into lists that the result also contains:
 
     - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
     - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
@@ -222,6 +229,10 @@ def ops_payload(
         numbers = tuple(keys.number(shorten(key)) for key in keys_of(call))
         return keysets.setdefault(numbers, len(keysets))
 
+    def answer(op: Op) -> int:
+        describe = abridger(op, elements[op.index]) if op.index in elements else describe_value
+        return texts.number(describe_answer(op.call, op.outcome, describe))
+
     def trail(op: Op) -> int:
         said = routes.get(op.index)
         return UNKNOWN if said is None else texts.number(shorten(said))
@@ -236,7 +247,7 @@ def ops_payload(
         "f": (fs.number(function_of(op.call)) for op in ops),
         "keyset": (keyset(op.call) for op in ops),
         "call": (texts.number(describe_call(op.call)) for op in ops),
-        "answer": (texts.number(describe_answer(op.call, op.outcome)) for op in ops),
+        "answer": (answer(op) for op in ops),
         "trail": (trail(op) for op in ops),
     }
     return {
@@ -454,6 +465,10 @@ def payload_of(
     """
     began, end = run_span(data)
     evidence = evidence_of(data.verdict)
+    elements: dict[int, Sequence[str]] = {}
+    for anomaly in reversed(anomalies):
+        if at_issue := elements_at_issue(anomaly, data.history):
+            elements |= dict.fromkeys(anomaly.evidence, at_issue)
     names = TextTable()
     cluster = cluster_payload(data.cluster, data.history.faults, names, end)
     names.number(CLIENTS)
@@ -462,7 +477,7 @@ def payload_of(
         "timed": data.is_timed,
         "begin": began,
         "end": end,
-        "ops": ops_payload(sample, evidence, data.routes),
+        "ops": ops_payload(sample, evidence, data.routes, elements),
         "faults": faults_payload(data.history.faults, end),
         "series": series_payload(columns, began, end),
         "unavailable": [[window.began, window.ended] for window in unavailable],

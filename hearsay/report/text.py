@@ -26,7 +26,7 @@ from hearsay.histories.notation import clock_for, clock_for_times, describe_op, 
 from hearsay.histories.op import SECOND, Nanos
 from hearsay.histories.quantities import format_count
 from hearsay.report.log_table import log_lines
-from hearsay.report.wording import shorten, visible
+from hearsay.report.wording import abridger, elements_at_issue, shorten, visible
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 FAULTS_MAX: Final = 10
@@ -127,7 +127,7 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
         lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
     if anomaly.evidence and not _names_operations(anomaly.details):
         lines.append(f"  {anomaly.caption}:")
-        proof = list(_evidence_lines(anomaly.evidence, history, room.lines))
+        proof = list(_evidence_lines(anomaly, history, room.lines))
     elif anomaly.logs is not None:
         lines.append(f"  {_LOGS}")
         proof = [f"    {line}" for line in log_lines(anomaly.logs)]
@@ -197,7 +197,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     names_operations = _names_operations(anomaly.details)
     if anomaly.evidence and not names_operations:
         yield f"  {anomaly.caption}:"
-        yield from map(_shortened, _evidence_lines(anomaly.evidence, history))
+        yield from map(_shortened, _evidence_lines(anomaly, history))
     if anomaly.logs is not None:
         yield f"  {_LOGS}"
         yield from (f"    {visible(line)}" for line in log_lines(anomaly.logs))
@@ -228,18 +228,18 @@ def _names_operations(details: Sequence[str]) -> bool:
 
 
 def _evidence_lines(
-    evidence: Sequence[int], history: History, shown_max: int = _EVIDENCE_MAX
+    anomaly: Anomaly, history: History, shown_max: int = _EVIDENCE_MAX
 ) -> Iterator[str]:
     """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
-    left_out = max(0, len(evidence) - shown_max)
-    first, last = evidence[:_EVIDENCE_FIRST], evidence[_EVIDENCE_FIRST + left_out :]
-    clock = clock_for(history.op(index) for index in (*first, *last))
-    for index in first:
-        yield f"    op {index}: {describe_op(history.op(index), clock)}"
-    if left_out:
-        yield f"    ... {format_count(left_out, 'more operation')}, then"
-    for index in last:
-        yield f"    op {index}: {describe_op(history.op(index), clock)}"
+    ops = [history.op(index) for index in anomaly.evidence]
+    elements = elements_at_issue(anomaly, history)
+    left_out = max(0, len(ops) - shown_max)
+    shown = [*ops[:_EVIDENCE_FIRST], *ops[_EVIDENCE_FIRST + left_out :]]
+    clock = clock_for(shown)
+    for place, op in enumerate(shown):
+        if left_out and place == _EVIDENCE_FIRST:
+            yield f"    ... {format_count(left_out, 'more operation')}, then"
+        yield f"    op {op.index}: {describe_op(op, clock, abridger(op, elements))}"
 
 
 def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:

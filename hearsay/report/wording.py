@@ -6,10 +6,16 @@ escapes. A truncated text ends with its original length. HTML escaping is left t
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
+from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
-from hearsay.histories.call import Call, Micro, Outcome
+from hearsay.histories.abridging import NAMED_MAX, abridge
+from hearsay.histories.call import Add, Append, Call, Micro, Outcome, Remove, Send, Txn
+from hearsay.histories.ending import steps_of
+from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, SECOND, Op
 from hearsay.histories.quantities import describe_duration
 
@@ -39,9 +45,29 @@ def describe_call(call: Call | Micro) -> str:
     return shorten(notation.describe_call(call))
 
 
-def describe_answer(call: Call, outcome: Outcome) -> str:
+def describe_answer(
+    call: Call, outcome: Outcome, describe: notation.Describe = notation.describe_value
+) -> str:
     """Return the answer to ``call`` in the notation of histories."""
-    return shorten(notation.describe_outcome(call, outcome))
+    return shorten(notation.describe_outcome(call, outcome, describe))
+
+
+def elements_at_issue(anomaly: Anomaly, history: History) -> tuple[str, ...]:
+    """Return the printed elements that an anomaly is about; see ``Anomaly.elements``."""
+    ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
+    changed = dict.fromkeys(
+        notation.describe_value(step.element)
+        for op in ops
+        for step in steps_of(op.call)
+        if isinstance(step, Add | Append | Remove | Send)
+    )
+    return anomaly.elements or (tuple(changed) if len(changed) <= NAMED_MAX else ())
+
+
+def abridger(op: Op, elements: Sequence[str]) -> notation.Describe:
+    """Return a function that prints the answers of ``op``, the long ones around ``elements``."""
+    # A transaction reads many keys, and most of them rightly lack the element.
+    return partial(abridge, about=elements, names_absent=not isinstance(op.call, Txn))
 
 
 def describe_instant(nanos: int) -> str:

@@ -35,7 +35,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     HISTORIES: {"numpy"},
     f"{HISTORIES}.table": {HISTORIES, "pandas"},
     f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "numba"},
-    CHECKER: {HISTORIES, "numpy", "numba", "scipy", "networkx"},
+    CHECKER: {HISTORIES, "numpy", "numba", "scipy"},
     WORKLOADS: {HISTORIES, CHECKER},
     NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
     PROTOS: {*GRPC, "grpc_tools"},

@@ -11,6 +11,7 @@ from typing import Final
 from hearsay.checker.base import ElementModel
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation, explain_failed
 from hearsay.checker.models.store import describe_identity
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
 from hearsay.histories.notation import (
     Clock,
@@ -140,7 +141,7 @@ def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Expl
 def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]] | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
-    The explanation is paired with the operations among ``ops`` that appended the element.
+    The explanation is paired with the operations among ``ops`` that added the element.
     """
     match read.call, read.outcome:
         case Read(), Ok(values=(tuple() as seen, *_)):
@@ -154,16 +155,18 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
         added = [
             op
             for op in ops
-            if isinstance(op.call, Append)
+            if isinstance(op.call, Add | Append)
             and not isinstance(op.outcome, Failed)
             and same(op.call.element, element)
         ]
-        if 0 < len(added) < times:
-            brief = (
-                f"process {read.process} read a list in which {describe_value(element)} appears"
-                f" {how_often(times)}, but it was appended only {how_often(len(added))}"
-            )
-            sentence = f"{brief}: the list was {describe_value(seen)}"
+        is_set = bool(added) and isinstance(added[0].call, Add)
+        if is_set or 0 < len(added) < times:
+            name, whole = describe_value(element), "set" if is_set else "list"
+            brief = f"process {read.process} read a {whole} in which {name} appears"
+            brief += f" {how_often(times)}"
+            if not is_set:
+                brief += f", but it was appended only {how_often(len(added))}"
+            sentence = f"{brief}: the {whole} was {abridge(seen, [name])}"
             return Explanation(sentence, REPEATED, brief), added
     return None
 
@@ -244,4 +247,4 @@ def _element(token: Hashable) -> Hashable:
 
 
 def _did(op: Op) -> str:
-    return f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome)}"
+    return f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome, abridge)}"

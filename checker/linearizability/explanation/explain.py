@@ -19,6 +19,7 @@ from hearsay.checker.linearizability.explanation.elements import (
     tell_of_repeated,
 )
 from hearsay.checker.linearizability.explanation.holders import tell_of_holders
+from hearsay.checker.linearizability.explanation.long_reads import tell_of_long_read
 from hearsay.checker.linearizability.explanation.minimal import (
     NOT_MINIMAL,
     Reduced,
@@ -34,9 +35,10 @@ from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.models.sets import SetModel
+from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.checker.models.text import Text
 from hearsay.checker.verdict import Anomaly
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -98,8 +100,12 @@ def explain(
     """
     if explanation := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, explanation, core, core[0])
-    if isinstance(model, AppendList | SetModel) and (lost := tell_of_lost(part.ops)):
-        explanation, few = lost
+    is_list = isinstance(model, AppendList)
+    if (is_list or isinstance(model, SetModel)) and (
+        plain := tell_of_lost(part.ops)
+        or tell_of_long_read(part.ops, is_list=is_list, may_repeat=isinstance(model, RepeatingSet))
+    ):
+        explanation, few = plain
         return _anomaly(key, explanation, few, few[-1])
     is_text = isinstance(model, Text)
     if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
@@ -116,7 +122,6 @@ def explain(
         clock = clock_for([part.op(index) for index in known.evidence])
         details = (*known.details, *prefix_lines(part, prefix, clock))
         return replace(known, details=details, order=order_of(prefix))
-    is_list = isinstance(model, AppendList)
     if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
         explanation, added = repeated
         return _anomaly(key, explanation, (*added, prefix.op), prefix.op, order=order_of(prefix))
@@ -200,6 +205,7 @@ def _anomaly(
         details=details,
         culprit=culprit.index,
         order=order,
+        elements=explanation.elements,
     )
 
 
@@ -245,7 +251,7 @@ def prefix_lines(
         return ["the first impossible answer was not found within the budget"]
     ends = counterexample.dead_ends
     lines = [
-        f"first impossible answer: {describe_op(counterexample.op, clock)}; "
+        f"first impossible answer: {describe_op(counterexample.op, clock, abridge)}; "
         f"{_answers_before(counterexample.explained)}"
     ]
     if ends and ends[0].order:
@@ -277,7 +283,8 @@ def _describe_dead_end(end: DeadEnd) -> str:
 
 
 def _briefly(op: Op) -> str:
-    outcome = describe_outcome(op.call, op.outcome) if isinstance(op.outcome, Ok) else "assumed"
+    is_answered = isinstance(op.outcome, Ok)
+    outcome = describe_outcome(op.call, op.outcome, abridge) if is_answered else "assumed"
     joint = " " if outcome.startswith("->") else ": "
     return f"{op.process}: {describe_call(op.call)}{joint}{outcome}"
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     UNTOLD,
     Acquire,
@@ -35,12 +36,14 @@ class Explanation(NamedTuple):
         brief: The headline's second part, which says who did what; empty likewise.
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
+        elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
     """
 
     sentence: str
     name: str = ""
     brief: str = ""
     failed: tuple[Op, ...] = ()
+    elements: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +60,7 @@ class Acts:
         """Describe what an op did: ``process 4 read 7``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
-                return f"process {op.process} read {describe_value(values[0])}"
+                return f"process {op.process} read {abridge(values[0])}"
             case CompareAndSet(), Ok(values=values):
                 return (
                     f"process {op.process} found {describe_seen(op)} (in {describe_call(op.call)})"
@@ -70,7 +73,7 @@ class Acts:
             case Dequeue(), Ok(values=()):
                 return f"process {op.process} found the queue empty"
             case _, Ok(values=values) if values:
-                answer = describe_outcome(op.call, op.outcome)
+                answer = describe_outcome(op.call, op.outcome, abridge)
                 return f"process {op.process}'s {describe_call(op.call)} {answer}"
             case _:
                 return f"process {op.process}'s {describe_call(op.call)}"
@@ -99,7 +102,7 @@ class Acts:
         """Describe an op as a noun: ``process 2's write of 9``, ``process 3's read of 5``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
-                return f"process {op.process}'s read of {describe_value(values[0])}"
+                return f"process {op.process}'s read of {abridge(values[0])}"
             case Write(value=value), _:
                 return f"process {op.process}'s write of {describe_value(value)}"
             case CompareAndSet(expected=expected), Ok(values=values) if not same(

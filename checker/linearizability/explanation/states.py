@@ -26,6 +26,7 @@ from hearsay.checker.linearizability.explanation.explain import (
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.verdict import Anomaly
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_call, describe_key, describe_outcome
@@ -150,7 +151,7 @@ def _shortened(end: DeadEnd) -> DeadEnd:
 
 def _briefly(op: Op) -> str:
     outcome = (
-        describe_outcome(op.call, op.outcome)
+        describe_outcome(op.call, op.outcome, abridge)
         if isinstance(op.outcome, Ok)
         else "(of unknown outcome)"
     )

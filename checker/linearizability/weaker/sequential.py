@@ -29,6 +29,7 @@ from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.models.guarded import Guarded
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
@@ -314,7 +315,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced, *, opens: bool) -> Anomaly
         details=(
             *([] if evidence.is_minimal else [NOT_MINIMAL]),
             *(
-                f"{describe_op(op, clock)} is next in its process,"
+                f"{describe_op(op, clock, abridge)} is next in its process,"
                 f" but is impossible in the state {search.state_of(op)}"
                 for op in search.blocked_ops()
             ),

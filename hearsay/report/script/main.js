@@ -23,7 +23,8 @@ const first = anomalies.findIndex((anomaly) => anomaly.at >= 0);
 function goTo(number) {
   const { at, from, to, culprit, evidence } = anomalies[number];
   picked.anomaly = number;
-  const pad = Math.max((to - from) * 0.15, TIMED ? 20e6 : 2);
+  // Nodes change their roles far more slowly than calls are answered, so their violations get more room.
+  const pad = Math.max((to - from) * 0.15, !TIMED ? 2 : evidence.length ? 20e6 : 500e6);
   overview.show(from - pad, to + pad);
   const rows = (culprit === null ? evidence : [culprit]).map(rowOf);
   const row = rows.find((one) => one >= 0 && completedAt(one) === at) ?? -1;
@@ -100,16 +101,17 @@ function startPlots() {
   connectKeys();
   const meanwhile = document.getElementById("meanwhile");
   if (meanwhile && first === 0 && faults.length) meanwhile.textContent = `At ${seconds(anomalies[0].at, 1e6)}, ${bands.faultsAround(anomalies[0].at)}.`;
-  // Select the first anomaly only in a wide window: in a narrow one, its details would cover part of the plots.
-  if (first >= 0 && matchMedia("(min-width: 1200px)").matches) {
+  if (first >= 0) {
     goTo(first);
+    // In a narrow window, the details of a selection would cover part of the plots.
+    if (!matchMedia("(min-width: 1200px)").matches) pickOp(-1);
   } else {
-    const at = first >= 0 ? anomalies[first].at : faults.length ? faults[0].began : BEGIN;
+    const at = faults.length ? faults[0].began : BEGIN;
     closeUp.show(at - 80e6, at + 40e6);
+    // If the cluster did not recover, most of the run may be idle waiting. Then show only the busy part at first.
+    const busy = (ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN) - BEGIN;
+    if (busy > 0 && busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1);
   }
-  // If the cluster did not recover, most of the run may be idle waiting. Then show only the busy part at first.
-  const busy = Math.max(ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN, first < 0 ? 0 : anomalies[first].to) - BEGIN;
-  if (busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1); else overview.showAll();
   new ResizeObserver(() => invalidate()).observe(byId("panels"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => repaint());
   const printing = (/** @type {boolean} */ on) => {

@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.report.data import ReportData
-from hearsay.report.page import render
+from hearsay.report.page import anomaly_views, render
 from hearsay.system_under_test.names import SECOND
 from tests.checker.verdicts import valid
 from tests.hearsay.report.browser import Opened, launch, opened
@@ -240,6 +240,19 @@ def test_a_phone_shows_the_evidence_as_a_list(show: Show) -> None:
         assert tab.page.locator(".drawing svg").first.is_hidden()
 
 
+@pytest.mark.parametrize("width", [1400, 420])
+def test_the_timeline_opens_at_the_violation(show: Show, width: int) -> None:
+    report = invalid_report()
+    span = anomaly_views(report)[0].span
+    assert span is not None
+    with show(report) as tab:
+        tab.page.set_viewport_size({"width": width, "height": 900})
+        tab.page.reload()
+        start, length = tab.view()
+        assert start <= span.began / 1e6 <= span.ended / 1e6 <= start + length
+        assert length <= (span.ended - span.began) / 1e6 * 1.3 + 1_001
+
+
 def test_the_window_in_the_strip_moves_every_plot(show: Show) -> None:
     with show(valid_report()) as tab:
         mouse = tab.page.mouse
@@ -395,6 +408,7 @@ def test_dragging_moves_and_two_fingers_zoom_every_plot(show: Show) -> None:
 def test_everything_can_be_done_with_keys(show: Show) -> None:
     with show(invalid_report()) as tab:
         keys = tab.page.keyboard
+        keys.press("0")
         whole = tab.view()
         keys.press("?")
         assert tab.page.locator("#help").is_visible()

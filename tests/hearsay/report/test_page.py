@@ -238,8 +238,8 @@ def test_an_anomaly_says_its_rule_its_moment_and_its_nodes() -> None:
 
 def test_a_cycle_is_drawn_with_the_words_of_its_edges() -> None:
     page = render(skewed_report())
-    assert page.count('<line class="rw"') == 2
-    assert ">rw x</text>" in page
+    assert page.count('<g class="rw"') == 2
+    assert ">rw x<tspan>" in page
     assert "T1 missed x of T2" in page
 
 

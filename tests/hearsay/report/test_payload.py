@@ -118,7 +118,9 @@ def test_operations_of_one_client_never_overlap() -> None:
 
 def test_columns_are_of_one_length_and_texts_occur_once() -> None:
     history = synthetic_history()
-    table = ops_payload(sample_of(history, history.columns(), frozenset()), frozenset(), {7: "way"})
+    table = ops_payload(
+        sample_of(history, history.columns(), frozenset()), frozenset(), {7: "way"}, {}
+    )
     names = ("index", "process", "lane", "invoked", "took", "outcome", "f", "keyset", "call")
     assert {len(unpacked(table[name])) for name in (*names, "answer", "trail")} == {3000}
     texts = table["texts"]
@@ -130,7 +132,7 @@ def test_columns_are_of_one_length_and_texts_occur_once() -> None:
 
 def test_columns_say_what_the_history_says() -> None:
     history = synthetic_history()
-    table = ops_payload(sample_of(history, history.columns(), frozenset()), frozenset(), {})
+    table = ops_payload(sample_of(history, history.columns(), frozenset()), frozenset(), {}, {})
     assert unpacked(table["invoked"]) == [op.invoked for op in history.ops]
     assert unpacked(table["took"]) == [
         UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in history.ops

@@ -1,0 +1,96 @@
+"""Evidence names the element of a long list or set that is wrong, and prints no value in full."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.linearizability.check import check
+from hearsay.checker.models.lists import AppendList
+from hearsay.checker.models.sets import SetModel
+from hearsay.checker.verdict import Invalid, Valid, Verdict
+from hearsay.histories.abridging import abridge, describe_difference
+from hearsay.histories.history import History
+from hearsay.histories.notation import parse_history
+from hearsay.report.page import render
+from hearsay.report.text import explanation_lines
+from tests.hearsay.report.synthetic import report_of
+
+ALL = list(range(100, 140))
+SWAPPED = [*ALL[:10], 111, 110, *ALL[12:]]
+RACE = ("1: append k 1 [500, 600]", "2: append k 2 [500, 600]")
+REMOVAL = "1: remove k 110 -> true [500, 600]"
+
+
+def _read(elements: list[int], at: int = 700) -> str:
+    return f"9: read k -> {elements} [{at}, {at + 1}]"
+
+
+def _without(*gone: int) -> list[int]:
+    return [each for each in ALL if each not in gone]
+
+
+def _history(verb: str, lines: tuple[str, ...]) -> History:
+    added = (f"0: {verb} k {each} [{2 * each}, {2 * each + 1}]" for each in ALL)
+    return parse_history("\n".join((*added, *lines)))
+
+
+@pytest.mark.parametrize(
+    ("verb", "lines", "said", "shown"),
+    [
+        ("append", (_read(_without(110)),), "a list without 110", "139] (without 110)"),
+        ("append", (_read(SWAPPED),), "111 before 110", "109, 111, 110, 112"),
+        (
+            "append",
+            (*RACE, _read([*ALL, 1, 2]), _read([*ALL, 2, 1], 800)),
+            "read 2 at position 41",
+            "139, 2, 1]",
+        ),
+        ("add", (_read([*ALL[:9], 7, *ALL[9:]]),), "shows 7", "108, 7, 109"),
+        ("add", (_read([7, *ALL]), "1: add k 7 [800, 801]"), "add it only at", "[7, 100, ..."),
+        ("add", (_read([7, *ALL]), "1: add k 7: failed [1, 2]"), "as failed", "[7, 100, ..."),
+        ("add", (_read([*ALL, 110]),), "110 appears 2 times", "109, 110, 111"),
+        ("add", (REMOVAL, _read(ALL)), "had removed it", "109, 110, 111"),
+        ("add", (REMOVAL, _read(_without(110, 112))), "a set without 112", "(without 112)"),
+    ],
+)
+def test_a_wrong_read_is_told_by_its_wrong_element(
+    verb: str, lines: tuple[str, ...], said: str, shown: str
+) -> None:
+    history = _history(verb, lines)
+    verdict = check(history, AppendList()) if verb == "append" else check(history, SetModel())
+    assert isinstance(verdict, Invalid)
+    assert len(verdict.anomalies[0].evidence) <= 3
+    verdicts: dict[str, Verdict] = {"linearizable": verdict}
+    text = "\n".join(explanation_lines(verdicts, history))
+    page = render(report_of(history, verdicts)).partition('id="over-time"')[0]
+    for told in (text, page):
+        assert said in told
+        assert shown in told
+        assert "124, 125" not in told
+
+
+def test_lawful_long_reads_are_not_blamed_for_a_later_wrong_answer() -> None:
+    lawful = (_read(ALL, 550), REMOVAL, _read(_without(110)), "1: add k 110 [800, 801]")
+    assert isinstance(check(_history("add", lawful), SetModel()), Valid)
+    history = _history("add", (*lawful, _read(ALL, 850), "3: contains k 120 -> false [900, 901]"))
+    verdict = check(history, SetModel())
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].culprit == history.ops[-1].index
+
+
+@pytest.mark.parametrize(
+    ("seen", "said"),
+    [
+        (_without(110), "lacks 110"),
+        (ALL[:30], "lacks 130, 131, 132 and 7 more"),
+        ([7, *ALL[1:]], "lacks 100 and has 7 in excess"),
+        ([*ALL, 110], "has 2 of 110, not 1"),
+        (SWAPPED, "has 111 at position 11, not 110"),
+    ],
+)
+def test_a_difference_names_the_elements(seen: list[int], said: str) -> None:
+    assert describe_difference(seen, ALL) == said
+
+
+def test_a_short_list_is_printed_whole() -> None:
+    assert abridge((1, 2, 3, 4, 5), ["9"]) == "[1, 2, 3, 4, 5]"
