@@ -93,6 +93,12 @@ def cuts_in(words: str) -> tuple[Link, ...]:
     return tuple(sorted(found))
 
 
+def condition_in(words: str) -> str:
+    """Return what a partition's record says of links that it only degrades; "" if it cuts them."""
+    found = re.search(rf"([^;]+): {_CUT.pattern}", words)
+    return found[1].strip() if found else ""
+
+
 def describe_cuts(links: Iterable[Link]) -> str:
     """Return the links as sorted text: ``n0 <-x-> n1`` if cut both ways, else ``n2 -x-> n0``."""
     cut = frozenset(links)

@@ -112,7 +112,7 @@ def cluster_life(
     ends = [end for life in lives.values() for end in life.ends]
 
     def thinned(steps: Mapping[str, list[Point[T]]]) -> Steps[T]:
-        return {node: _thin(points, points_max) for node, points in steps.items()}
+        return {node: thin(points, points_max) for node, points in steps.items()}
 
     return ClusterLife(
         leaderships=tuple(sorted(leaderships, key=lambda led: (led.from_at, led.node))),
@@ -208,7 +208,7 @@ def _step(points: list[Point[T]], at: int, value: T) -> None:
         points.append(Point(at, value))
 
 
-def _thin(points: list[Point[T]], points_max: int | None) -> tuple[Point[T], ...]:
+def thin(points: list[Point[T]], points_max: int | None) -> tuple[Point[T], ...]:
     """Return at most ``points_max`` evenly spaced points, including the first and the last."""
     if points_max is None or len(points) <= points_max:
         return tuple(points)

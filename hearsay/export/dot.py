@@ -63,9 +63,10 @@ def _order(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
     ops = [history.op(index) for index in anomaly.evidence]
     clock, elements = clock_for(ops), elements_at_issue(anomaly, history)
     for op in ops:
+        where = f" at {op.node}" if op.node else ""
         answer = describe_outcome(op.call, op.outcome, abridger(op, elements))
         text = (
-            f"op {op.index}, process {op.process}\n{describe_call(op.call)}\n"
+            f"op {op.index}, process {op.process}{where}\n{describe_call(op.call)}\n"
             f"{answer}\nfrom {clock(op.invoked)}"
         )
         colour = ", color=red, penwidth=2" if op.index == anomaly.culprit else ""

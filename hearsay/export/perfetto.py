@@ -85,6 +85,7 @@ def _operations(ops: Sequence[Op], end: int) -> Iterator[dict[str, Json]]:
             "process": op.process,
             "key": key_of(op.call),
             "answer": describe_outcome(op.call, op.outcome),
+            **({"node": op.node} if op.node else {}),
         }
         colour = _COLOURS[type(op.outcome)]
         yield _slice((CLIENTS, lane), describe_call(op.call), interval, args, colour)

@@ -20,6 +20,7 @@ from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.loop_errors import LoopErrors
+from hearsay.live.observer import Observer
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
@@ -34,7 +35,7 @@ from hearsay.seeds import derive
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.systems.file import on_network
 from hearsay.systems.guarded import QUESTION_MAX_S
-from hearsay.systems.interface.system import System
+from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.base import Workload
@@ -105,8 +106,12 @@ async def run_live(
             for line in left_out(options):
                 journal.write(Note(time=Nanos(0), text=line))
             async with AsyncExitStack() as stopping, errors.cancelling():
+                observer = Observer(running, run.observations, clock.now)
+                await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
                 await _await_first_settling(options, run, running)
+                if overrides(system, "leader") and not run.traces():  # Those would say more.
+                    await stopping.enter_async_context(observer.watching_leader())
                 live = LiveRun(
                     driver=driver,
                     system=running,

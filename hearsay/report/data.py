@@ -12,6 +12,7 @@ from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
 from hearsay.judging.messages import NO_MESSAGES, Messages
+from hearsay.report.node_logs import Excerpt
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,8 +33,8 @@ class ReportData:
         replay_command: The command line that makes the run again, or checks the file again.
         verdict: The combined verdict; the page repeats it and never forms its own.
         checks: The verdicts that it was combined from.
-        cluster: The nodes' roles and terms over time, from their traces, with times on the
-            history's clock.
+        cluster: The nodes' roles and terms over time, with times on the history's clock.
+        logs: Lines of the nodes' logs, at least those around the violations.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
         messages: Messages between clients and nodes, at least those around the violations.
@@ -49,6 +50,7 @@ class ReportData:
     checks: tuple[CheckResult, ...]
     history: History
     cluster: ClusterLife
+    logs: Excerpt = field(default_factory=Excerpt)
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
     messages: Messages = NO_MESSAGES

@@ -11,13 +11,17 @@ from typing import Final
 from hearsay.checker.verdict import Invalid
 from hearsay.errors import ReportError
 from hearsay.files import replace_file, writing
-from hearsay.histories.cluster.event import Note
+from hearsay.histories.cluster.event import NodeDied, Note
+from hearsay.histories.cluster.observation import read_observations
+from hearsay.histories.journal import read_polls
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
 from hearsay.judging.inspector import ask
 from hearsay.judging.messages import Messages
 from hearsay.mistakes import UserCodeFailed
 from hearsay.report.data import CheckResult, ReportData, span_of
+from hearsay.report.life import life_of
+from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
 from hearsay.report.wording import visible
 from hearsay.runs.options import format_options
@@ -107,7 +111,19 @@ def _write_report(
     Raises:
         ReportError: The report could not be made or written.  The verdict stands nevertheless.
     """
-    record = analysis.record
+    record, history = analysis.record, analysis.history
+    observations = read_observations(run.observations)
+    life = life_of(
+        [f"n{number}" for number in range(record.options.nodes)],
+        analysis.life,
+        events=analysis.events,
+        faults=history.faults,
+        polls=read_polls(run.polls) if run.polls.exists() else (),
+        observations=observations,
+    )
+    logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
+    turns = [at for fault in history.faults for at in (fault.began, fault.ended)]
+    turns += [event.time for event in analysis.events if isinstance(event, NodeDied)]
     page = render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
@@ -115,8 +131,9 @@ def _write_report(
             replay_command=record.command,
             verdict=analysis.verdict,
             checks=tuple(CheckResult(*item) for item in analysis.verdicts.items()),
-            history=analysis.history,
-            cluster=analysis.life,
+            history=history,
+            cluster=life,
+            logs=logs.around(_violated(analysis), turns or [0]),
             notes=tuple(event for event in analysis.events if isinstance(event, Note)),
             warnings=analysis.warnings,
             messages=messages,
@@ -129,14 +146,18 @@ def _write_report(
 
 def messages_of(analysis: Analysis) -> Messages:
     """Return the messages that were sent near the violations of a run, or else near its faults."""
-    history = analysis.history
+    near = _violated(analysis) or dict.fromkeys(fault.began for fault in analysis.history.faults)
+    return ask(analysis.inspector.messages, list(near)[:MOMENTS_MAX], kind=Messages)
+
+
+def _violated(analysis: Analysis) -> list[int]:
+    """Return the first few moments at which violations showed, or else began."""
     verdict = analysis.verdict
     found = verdict.anomalies if isinstance(verdict, Invalid) else ()
-    spans = [span_of(anomaly, history) for anomaly in found]
+    spans = [span_of(anomaly, analysis.history) for anomaly in found]
     known = [span for span in spans if span is not None]
-    broken = dict.fromkeys([*(each.at for each in known), *(each.began for each in known)])
-    near = list(broken or dict.fromkeys(fault.began for fault in history.faults))[:MOMENTS_MAX]
-    return ask(analysis.inspector.messages, near, kind=Messages)
+    moments = dict.fromkeys([*(each.at for each in known), *(each.began for each in known)])
+    return list(moments)[:MOMENTS_MAX]
 
 
 def _configuration(record: RunRecord) -> dict[str, str]:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import heapq
-import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
-from pathlib import Path
 from typing import Final
 
 from hearsay.histories.cluster.event import (
@@ -22,12 +20,14 @@ from hearsay.histories.cluster.event import (
     Opened,
     Settled,
 )
+from hearsay.histories.cluster.observation import read_observations
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
 from hearsay.judging.inspector import read_traces
+from hearsay.report.node_logs import NodeLogs
 from hearsay.runs.store import RunDirectory
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log")
@@ -38,7 +38,7 @@ class LogLine:
     """One event of a run.
 
     Attributes:
-        at: Nanoseconds on the clock of the journal.
+        at: Nanoseconds on the clock of the journal; ``FOREVER`` for a log's line without a time.
         source: One of ``SOURCES``.
         who: A node, a client process ("p4"), or "" for the run as a whole.
         text: The event, in words.
@@ -52,18 +52,7 @@ class LogLine:
     op: int | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RunLog:
-    """The merged log of a run.
-
-    ``untimed`` counts, for each node's log file, the lines left out because they have no timestamp.
-    """
-
-    lines: Sequence[LogLine]
-    untimed: Mapping[Path, int]
-
-
-def read_run_log(run: RunDirectory) -> RunLog:
+def read_run_log(run: RunDirectory) -> list[LogLine]:
     """Read all files of a run and merge them by time; at equal times the journal comes first.
 
     Raises:
@@ -73,20 +62,14 @@ def read_run_log(run: RunDirectory) -> RunLog:
     record = run.read_record()
     journal = read_journal(run.journal)
     traces = read_traces(run, journal)
-    logs: list[list[LogLine]] = []
-    untimed: dict[Path, int] = {}
-    for path in sorted(run.nodes.glob("*/server.log")):
-        lines, without = _read_log(path, record.clock_origin_ns)
-        logs.append(lines)
-        if without:
-            untimed[path] = without
+    logs = NodeLogs(run.logs(), read_observations(run.observations), record.clock_origin_ns)
     merged = heapq.merge(
         list(_of_journal(journal.events)),
         *(list(_of_trace(node, events)) for node, events in traces.items()),
-        *logs,
+        (LogLine(at=it.at, source="log", who=it.node, text=it.text) for it in logs.lines()),
         key=attrgetter("at"),
     )
-    return RunLog(lines=tuple(merged), untimed=untimed)
+    return list(merged)
 
 
 def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
@@ -133,29 +116,3 @@ def _of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
         # Keep the events in their order, even if their timestamps go backwards.
         latest = max(latest, Nanos(event.at))
         yield LogLine(at=latest, source="trace", who=node, text=describe_event(event))
-
-
-def _read_log(path: Path, origin: int) -> tuple[list[LogLine], int]:
-    lines: list[LogLine] = []
-    untimed = 0
-    for line in path.read_text(encoding="utf-8", errors="replace").splitlines():
-        try:
-            fields = json.loads(line)
-            at = fields.pop("at")
-            said = LogLine(
-                at=Nanos(int(at) - origin), source="log", who=path.parent.name, text=_said(fields)
-            )
-        except (ValueError, KeyError, TypeError, AttributeError):
-            untimed += 1  # The line is not our JSON: it comes from a crash or a user's system.
-        else:
-            lines.append(said)
-    lines.sort(key=attrgetter("at"))
-    return lines, untimed
-
-
-def _said(fields: dict[str, object]) -> str:
-    level, message = fields.pop("level", ""), fields.pop("message", "")
-    fields.pop("time", None)
-    fields.pop("logger", None)
-    more = " ".join(f"{name}={value}" for name, value in fields.items() if value is not None)
-    return f"{level}: {message}" + (f" ({more})" if more else "")

@@ -23,10 +23,11 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
-from hearsay.nemesis.partition import cuts_in, describe_silence
+from hearsay.nemesis.partition import condition_in, cuts_in, describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
+from hearsay.report.node_logs import Excerpt
 from hearsay.report.packing import pack
 from hearsay.report.wording import (
     abridger,
@@ -35,7 +36,6 @@ from hearsay.report.wording import (
     elements_at_issue,
     shorten,
 )
-from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import MS
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
@@ -52,8 +52,10 @@ In smaller histories, a row is reused only after a call that got no answer.
 UNKNOWN: Final = -1
 """Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
 
-DOWN: Final = "down"
-ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader", DOWN)
+LOG_LINE_MAX: Final = 500
+"""The report cuts a line of a log to this many characters."""
+
+ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader")
 
 T = TypeVar("T")
 
@@ -277,27 +279,38 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
     return next((name for name, flags in _COLOURS.items() if effects & flags), otherwise)
 
 
-def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
-    """Return the links that a fault cuts; links that it only makes slow or lossy do not count."""
-    return () if effects_of(fault.kind) & Effect.DISTURBS_LINKS else cuts_in(fault.detail)
+def _degradation(fault: FaultWindow) -> str:
+    """Return what is wrong with a fault's links, if they are not simply cut: "slow"; else ""."""
+    effects = effects_of(fault.kind)
+    if effects & Effect.DISTURBS_LINKS:
+        return fault.kind
+    if fault.kind == "flapping-primary":
+        return "cut in turn"
+    return condition_in(fault.detail) if effects & Effect.CUTS_LINKS else ""
 
 
 def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Json]]:
-    """Return the faults as JSON objects with descriptions; end times are capped at ``end``."""
+    """Return the faults as JSON objects with descriptions; end times are capped at ``end``.
+
+    ``cuts`` are the links that a fault names.  If it ``degrades``, they are not cut but suffer
+    that; and if it names none, all links of its nodes do.
+    """
     return [
         {
             "number": number,
             "kind": shorten(fault.kind),
             "nodes": [shorten(node) for node in fault.nodes],
             "detail": shorten(fault.detail),
-            "meaning": describe_silence(cuts) if cuts else meaning_of(fault.kind),
+            "meaning": describe_silence(cuts) if cuts and not how else meaning_of(fault.kind),
             "began": int(fault.began),
             "ended": min(int(fault.ended), end),
             "cuts": [[link.source, link.target] for link in cuts],
-            "colour": _colour_of(fault.kind, cuts=bool(cuts)),
+            "degrades": shorten(how),
+            "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
+            "colour": _colour_of(fault.kind, cuts=bool(cuts) and not how),
         }
         for number, fault in number_faults(faults)
-        for cuts in [_cuts_of(fault)]
+        for cuts, how in [(cuts_in(fault.detail), _degradation(fault))]
     ]
 
 
@@ -333,7 +346,7 @@ def cluster_payload(
                     if boot.node == node
                 ],
                 "down": [[began, until, reason] for began, until, reason in down],
-                "roles": track(_with_ends(cluster.roles.get(node, ()), down), roles.number),
+                "roles": track(cluster.roles.get(node, ()), roles.number),
                 "terms": track(cluster.terms[node], int),
                 "commits": track(cluster.commit_points.get(node, ()), int),
                 "logIndex": track(logs, lambda last: last[0]),
@@ -349,7 +362,7 @@ def cluster_payload(
 def _down(
     node: str, cluster: ClusterLife, faults: Sequence[FaultWindow], end: int
 ) -> Iterator[tuple[int, int, str]]:
-    """Yield (start, end, reason) for each outage of a node; the reason is from its trace, or "".
+    """Yield (start, end, reason) for each outage of a node; the reason may be "".
 
     A killed node cannot record when it died. So look for faults that hit it between its last event
     and its restart. The outage begins with the last such fault, or else with the last event.
@@ -375,17 +388,13 @@ def _down(
                 break
 
 
-def _with_ends(
-    roles: Sequence[Point[str]], down: Sequence[tuple[int, int, str]]
-) -> Sequence[Point[str]]:
-    """Add a node's outages to its roles: "down" when each begins, and "follower" when it ends."""
-    changes = [
-        point for began, until, _ in down for point in (Point(began, DOWN), Point(until, FOLLOWER))
-    ]
-    changes += [
-        point for point in roles if not any(began <= point.at < until for began, until, _ in down)
-    ]
-    return sorted(changes, key=lambda point: point.at)
+def logs_payload(logs: Excerpt, names: TextTable) -> dict[str, Json]:
+    """Return the lines of the nodes' logs as columns; ``node`` holds indices into ``names``."""
+    return {
+        "at": _packed(line.at for line in logs.lines),
+        "node": _packed(names.number(shorten(line.node)) for line in logs.lines),
+        "texts": [shorten(line.text, LOG_LINE_MAX) for line in logs.lines],
+    }
 
 
 def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
@@ -482,6 +491,7 @@ def payload_of(
         "series": series_payload(columns, began, end),
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end),
+        "logs": logs_payload(data.logs, names),
         "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,
     }

@@ -69,6 +69,10 @@ class RunDirectory:
         return self.path / "polls.jsonl"
 
     @property
+    def observations(self) -> Path:
+        return self.path / "observations.jsonl"
+
+    @property
     def verdict(self) -> Path:
         return self.path / "verdict.json"
 
@@ -98,6 +102,10 @@ class RunDirectory:
         """Return the path of each node's trace file, omitting nodes that wrote none."""
         found = sorted(self.nodes.glob("*/trace.jsonl"))
         return {path.parent.name: path for path in found}
+
+    def logs(self) -> dict[str, Path]:
+        """Return the path of each node's log file, omitting nodes that have none."""
+        return {path.parent.name: path for path in sorted(self.nodes.glob("*/server.log"))}
 
     def files(self) -> Iterator[os.stat_result]:
         """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""

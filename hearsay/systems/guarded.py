@@ -196,6 +196,16 @@ class GuardedSystem:
             return answer.name
         return self._text_or_none("leader", answer)
 
+    async def presumed_leader(self, nodes: Sequence[Node]) -> str:
+        """Return the leader's name, or "".  This is only for display, so no error is a mistake."""
+        try:
+            async with asyncio.timeout(QUESTION_MAX_S):
+                answer = await self.run(self.system.leader, nodes)
+        except (TimeoutError, Raised):
+            return ""
+        name = answer.name if isinstance(answer, Node) else answer
+        return next((node.name for node in nodes if node.name == name), "")
+
     async def reason(self, question: Callable[..., object], *about: object) -> str | None:
         """Return the answer of ``unsettled``, ``disconnected`` or ``indispensable``: why not yet.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -37,6 +38,14 @@ class LogFollower:
                 line = StampedLine(node=node, time=time, text=text)
                 for listener in self.listeners:
                     listener(line)
+
+    def sizes(self) -> dict[str, int]:
+        """Return the number of bytes in each log that exists, without reading any."""
+        sizes = {}
+        for node, log in self._logs.items():
+            with suppress(OSError):
+                sizes[node] = log.stat().st_size
+        return sizes
 
     def _new_lines(self, node: str) -> list[str]:
         try:

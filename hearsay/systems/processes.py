@@ -264,6 +264,12 @@ class SystemRunner(Linked, Machines, Operator):
             )
         return NodeId(named) if named in self.nodes else None
 
+    async def presumed_leader(self) -> str:
+        return await self.guarded.presumed_leader(self._direct)
+
+    def running_nodes(self) -> frozenset[str]:
+        return frozenset(name for name, member in self._members.items() if member.running)
+
     async def sources(self) -> dict[NodeId, NodeId]:
         sources = await self.guarded.sources(self._direct)
         return {NodeId(node): NodeId(source) for node, source in sources.items()}

@@ -37,6 +37,7 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         key: The key of the object, if the entry has a separate field for it.
         error: The reason why the call did not end "ok", in words; "" if the file does not say.
         time: The time as the file gives it: a number in some unit, or a date.  See ``times_of``.
+        node: The node that the call went to; "" if the file does not say.
         final: True if this is marked as a final read, made after all faults were healed.
         returned: True if ``value`` is what the call returned, as in Porcupine's files. In Jepsen's,
             a completion repeats the value of its invocation, and may fill it in or correct it.
@@ -52,6 +53,7 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     key: Data = None
     error: str = ""
     time: Data = None
+    node: str = ""
     final: bool = False
     returned: bool = False
     unused: tuple[str, ...] = ()

@@ -120,7 +120,7 @@ def events_in(
                     op=op,
                     process=process,
                     outcome=reading.outcome,
-                    node=in_words(fields.get("node")),
+                    node=answered.node,
                 )
             op += 1
     return dict(sorted(events.items()))

@@ -157,6 +157,7 @@ def _operations(
                 outcome=outcome,
                 invoked=Nanos(began),
                 completed=FOREVER if is_open else Nanos(ended),
+                node=(answered is not None and answered.node) or asked.node,
                 final=asked.final or (answered is not None and answered.final),
                 left_by=left_by,
             )

@@ -143,6 +143,9 @@ def history(
     process: Annotated[
         list[int] | None, typer.Option(help="Show only operations of this process.")
     ] = None,
+    node: Annotated[
+        list[str] | None, typer.Option(help="Show only operations that went to this node.")
+    ] = None,
     f: Annotated[
         list[str] | None,
         typer.Option("--f", help="Show only operations with this function: read, write ..."),
@@ -171,6 +174,7 @@ def history(
     wanted = HistoryOptions(
         keys=tuple(key or ()),
         processes=tuple(process or ()),
+        nodes=tuple(node or ()),
         functions=tuple(f or ()),
         outcomes=tuple(outcome or ()),
         around=around,

@@ -41,6 +41,7 @@ class HistoryOptions:
 
     keys: tuple[str, ...] = ()
     processes: tuple[int, ...] = ()
+    nodes: tuple[str, ...] = ()
     functions: tuple[str, ...] = ()
     outcomes: tuple[str, ...] = ()
     begin_s: float | None = None
@@ -71,6 +72,7 @@ class HistoryOptions:
         return lambda op: (
             (not self.keys or not _keys(op).isdisjoint(self.keys))
             and (not self.processes or op.process in self.processes)
+            and (not self.nodes or op.node in self.nodes)
             and (not self.functions or function_of(op.call) in self.functions)
             and (not kinds or isinstance(op.outcome, kinds))
             and (begin is None or op.completed >= begin)
@@ -85,6 +87,7 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     history = source.history
     require_known("--key", wanted.keys, (key for op in history.ops for key in _keys(op)))
     require_known("--process", wanted.processes, (op.process for op in history.ops))
+    require_known("--node", wanted.nodes, (op.node for op in history.ops if op.node))
     require_known("--f", wanted.functions, (function_of(op.call) for op in history.ops))
     part = None
     if wanted.around is not None or (wanted.is_everything and not as_json):
@@ -118,12 +121,14 @@ def _keys(op: Op) -> frozenset[str]:
 
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
     clock = clock_for(ops)
-    table = Table("op", "process", "from", "to", "took ms", "call", "answer")
+    has_nodes = any(op.node for op in ops)
+    table = Table("op", "process", *["node"] * has_nodes, "from", "to", "took ms", "call", "answer")
     for op in ops:
         is_open = op.completed == FOREVER
         table.add_row(
             str(op.index),
             str(op.process),
+            *[Text(visible(op.node))] * has_nodes,
             clock(op.invoked),
             "?" if is_open else clock(op.completed),
             "" if is_open or clock is event_number else f"{(op.completed - op.invoked) / 1e6:.2f}",

@@ -20,10 +20,11 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.journal import read_journal
+from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.limits import not_one_of, require_known
-from hearsay.report.log import SOURCES, LogLine, RunLog, read_run_log
+from hearsay.report.log import SOURCES, LogLine, read_run_log
 from hearsay.runs.store import RunStore
 
 COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
@@ -65,7 +66,7 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
     wanted.check()
     run = RunStore(store).find(name)
     log = read_run_log(run)
-    require_known("--who", wanted.who, (line.who for line in log.lines if line.who))
+    require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
     part = None
     if wanted.around is not None or (wanted.is_everything and not as_json):
         history = history_of(read_journal(run.journal))
@@ -73,33 +74,38 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
     lines = list(_chosen(log, wanted, part))
     if as_json:
         for line in lines:
-            print(json.dumps(asdict(line)))
+            print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
         return ExitCode.VALID
     console = Terminal()
     for line in lines:
         marked = part is not None and line.op in part.ops
-        text = f"{line.at / 1e9:12.6f} s  {line.source:10}  {line.who:6}  {line.text}"
+        at = "?" if line.at == FOREVER else f"{line.at / 1e9:.6f}"
+        text = f"{at:>12} s  {line.source:10}  {line.who:6}  {line.text}"
         console.print(Text(text, style="bold reverse" if marked else COLOURS[line.source]))
     if not lines:
         console.print("No line matches.")
-    for path, count in log.untimed.items():
-        console.print(
-            f"(left out: {format_count(count, 'line')} of {path} with no timestamp)", style="dim"
-        )
+    if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
+        left_out = format_count(untimed, "log line")
+        console.print(f"({left_out} without a time; '--only log' shows them)", style="dim")
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")
     return ExitCode.VALID
 
 
-def _chosen(log: RunLog, wanted: LogSelection, part: Part | None) -> Iterator[LogLine]:
+def _chosen(log: list[LogLine], wanted: LogSelection, part: Part | None) -> Iterator[LogLine]:
     begin = float("-inf") if wanted.begin_s is None else wanted.begin_s * 1e9
     end = float("inf") if wanted.end_s is None else wanted.end_s * 1e9
     if part is not None:
         begin, end = part.begin, part.end
-    for line in log.lines:
+    for line in log:
         if (
             begin <= line.at <= end
-            and (not wanted.who or not line.who or line.who in wanted.who)
+            and (line.at != FOREVER or not wanted.begin_s)
+            and (not wanted.who or not line.who or not _concerned(line).isdisjoint(wanted.who))
             and (not wanted.sources or line.source in wanted.sources)
         ):
             yield line
+
+
+def _concerned(line: LogLine) -> set[str]:
+    return set(line.who.split(",")) - {""}

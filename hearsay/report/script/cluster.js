@@ -1,7 +1,7 @@
-// The plot of the nodes over time. It shows each node's role and term, its outages, its sync source, and the
-// nodes from which it was cut off.
+// The plot of the nodes over time. It shows each node's role and term, its outages, its sync source, its
+// links that were cut or degraded, and when it logged.
 
-import { ROLES, END, anomalies, faults, faultsDuring, lastBefore, nameOfFault, names, nodes, valueAt } from "./data.js";
+import { ROLES, END, anomalies, faults, faultsDuring, lastBefore, logs, nameOfFault, names, nodes, valueAt } from "./data.js";
 import { overview, pickMoment, picked } from "./chosen.js";
 import { markMoment, shadeFaults } from "./faults.js";
 import { grouped, instant, seconds } from "./format.js";
@@ -14,14 +14,18 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** @typedef {import("./tooltip.js").Line} Line */
 /** @typedef {{from: number, to: number, life: string, role: string, term: number | null}} Stretch */
 
-const ROW = 54, STRIP = 12, TOP = anomalies.length ? 20 : 6, AXIS = 22, view = overview;
+/** Whether anything is known of this for any node. @param {"roles" | "terms" | "commits" | "logIndex" | "sources"} track */
+export const isKnown = (track) => nodes.some((node) => node[track].at.length > 0);
+
+const STRIP = 12, SOURCES = isKnown("sources") ? STRIP + 1 : 0, ROW = 46 + SOURCES;
+const TOP = anomalies.length ? 20 : 6, AXIS = 22, view = overview;
 /** The height of the bar that shows a node's role and term. */
 export const BAND = 20;
 const bottom = TOP + nodes.length * ROW;
 
 /** Return the faults that cut a node's links. For each fault, `silent` lists the peers that the node could not hear,
  * and `deaf` the peers that could not hear the node. @param {NodeLife} node */
-const cutsOf = ({ name }) => faults.map((fault) => ({
+const cutsOf = ({ name }) => faults.filter((fault) => !fault.degrades).map((fault) => ({
   fault, silent: fault.cuts.filter(([, to]) => to === name).map(([from]) => from),
   deaf: fault.cuts.filter(([from]) => from === name).map(([, to]) => to),
 })).filter(({ silent, deaf }) => silent.length || deaf.length);
@@ -38,8 +42,19 @@ function cutOffAt(node, time) {
     ["does not hear", others.filter((other) => !deaf.has(other))], ["not heard by", others.filter((other) => !silent.has(other))]];
   return told.filter(([, who]) => who.length).map(([how, who]) => `${how} ${who.join(", ")}`).join("; ");
 }
-const paused = new Map(nodes.map((node) => [node.name,
-  faults.filter((fault) => /pause|stop/.test(fault.kind) && fault.nodes.includes(node.name))]));
+
+/** The faults that degrade the links of each node, and what they do: "slow", "limited to 100 bytes/s with n1". */
+const degraded = new Map(nodes.map(({ name }) => [name, faults.flatMap((fault) => {
+  const peers = [...new Set(fault.cuts.filter((link) => link.includes(name)).flat())].filter((peer) => peer !== name);
+  const isHit = fault.degrades && (fault.cuts.length ? peers.length : fault.nodes.includes(name));
+  return isHit ? [{ fault, told: `links${peers.length ? ` with ${peers.join(", ")}` : ""}: ${fault.degrades}` }] : [];
+})]));
+
+/** Describe which of a node's links were cut or degraded at `time`. @param {NodeLife} node @param {number} time */
+const linksAt = (node, time) => [cutOffAt(node, time), ...(degraded.get(node.name) ?? [])
+  .filter(({ fault }) => fault.began <= time && time < fault.ended).map(({ told }) => told)].filter(Boolean).join("; ");
+
+const paused = new Map(nodes.map((node) => [node.name, faults.filter((fault) => fault.pauses && fault.nodes.includes(node.name))]));
 
 /** Return the state of a node at `time`. @param {NodeLife} node @param {number} time */
 export function stateAt(node, time) {
@@ -51,12 +66,12 @@ export function stateAt(node, time) {
   const isUp = !down && !isUnborn;
   return {
     life: isUnborn ? "not started" : down ? `down${down[2] ? `: ${down[2]}` : ""}` : isPaused ? "paused" : "running",
-    role: isUp && role !== null ? ROLES[role].replace("_", "-") : "–",
+    role: isUp && role !== null ? ROLES[role].replace("_", "-") : "",
     term: valueAt(node.terms, time),
     commit: valueAt(node.commits, time),
     last: index === null ? "–" : `${grouped(index)} (term ${term})`,
     source: isUp && role !== null && ROLES[role] === "follower" && source !== null ? names[source] : "",
-    cutOff: cutOffAt(node, time),
+    links: linksAt(node, time),
   };
 }
 
@@ -77,11 +92,11 @@ function stretchesOf(node) {
 }
 const stretches = nodes.map(stretchesOf);
 
-/** Return the intervals in which a node had cut links, each with a description. Faults may overlap, so an interval
+/** Return the intervals in which a node had cut or degraded links, each with a description. Faults may overlap, so an interval
  * ends wherever one of them begins or ends. @param {NodeLife} node */
 function absencesOf(node) {
-  const turns = (cuts.get(node.name) ?? []).flatMap(({ fault }) => [fault.began, fault.ended]).sort((a, b) => a - b);
-  return turns.map((from, i) => ({ from, to: turns[i + 1] ?? from, told: cutOffAt(node, from) }))
+  const turns = [...cuts.get(node.name) ?? [], ...degraded.get(node.name) ?? []].flatMap(({ fault }) => [fault.began, fault.ended]).sort((a, b) => a - b);
+  return turns.map((from, i) => ({ from, to: turns[i + 1] ?? from, told: linksAt(node, from), shade: cutOffAt(node, from) ? "cut" : "other" }))
     .filter(({ from, to, told }) => to > from && told);
 }
 const absences = nodes.map(absencesOf);
@@ -105,8 +120,8 @@ export function drawLife(context, shown, width, place, top) {
   context.textAlign = "left";
   context.textBaseline = "middle";
   eachStretch(place, shown, width, ({ life, role, term }, left, right) => {
-    const isLeader = role === "leader", isUp = life === "running";
-    context.fillStyle = !isUp ? colour("paper") : isLeader ? colour(own) : role === "follower" ? colour("raised") : tinted(own, 0.4);
+    const isLeader = role === "leader", isUp = life === "running", isPlain = !isLeader && !role.includes("candidate");
+    context.fillStyle = !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
     context.fillRect(left, top, right - left - 0.5, BAND);
     if (!isUp) {
       context.lineWidth = 1;
@@ -115,9 +130,10 @@ export function drawLife(context, shown, width, place, top) {
       context.strokeRect(left + 0.5, top + 0.5, right - left - 1.5, BAND - 1);
       context.setLineDash([]);
     }
-    context.fillStyle = colour(isLeader && isUp ? "on-bar" : role === "follower" || !isUp ? "muted" : "ink");
+    context.fillStyle = colour(isLeader && isUp ? "on-bar" : isPlain || !isUp ? "muted" : "ink");
     context.font = `${isLeader && isUp ? 600 : 400} 11.5px ${colour("sans")}`;
-    const said = isUp ? [`${role}, term ${term}`, `term ${term}`, `${term}`] : [life, life.split(":")[0]];
+    const said = !isUp ? [life, life.split(":")[0]] : term === null ? [role || "up"]
+      : [`${role || "up"}, term ${term}`, `term ${term}`, `${term}`];
     fitted(context, said, left + 4, right - 3, top + BAND / 2 + 0.5);
   });
 }
@@ -129,8 +145,13 @@ function drawNode(context, width, place) {
   eachStretch(place, view, width, ({ life, role, from, to }) => {
     if (life === "running" && role === "follower") drawSources(context, width, node, top + BAND + 1, from, to);
   });
-  for (const { from, to, told } of absences[place])
-    strip(context, width, "cut", [told, told.replace(/cut off from |does not hear |not heard by /g, "")], top + BAND + STRIP + 2, from, to);
+  for (const { from, to, told, shade } of absences[place])
+    strip(context, width, shade, [told, told.replace(/cut off from |does not hear |not heard by |links.*?: /g, "")], top + BAND + SOURCES + 1, from, to);
+  context.fillStyle = colour("muted");
+  logs.at.forEach((at, i) => {
+    if (names[logs.node[i]] === node.name && view.from <= at && at <= view.to)
+      context.fillRect(Math.round(view.xOf(at, width)), top + BAND + SOURCES + STRIP + 2, 1, 4);
+  });
 }
 
 /** Write the selected anomaly's name above the rows, where it hides nothing, and mark the nodes involved.
@@ -212,12 +233,13 @@ export function start() {
       const time = view.timeAt(x, plot.clientWidth), state = stateAt(node, time);
       return /** @type {Line[]} */ ([
         [`${node.name} at ${seconds(time, view.span / 1000)}`, "title"],
-        [`${state.life}, ${state.role} in term ${state.term ?? "–"}`, ""],
-        [`log ends with entry ${state.last}, committed up to ${state.commit ?? "–"}`, ""],
+        [[state.life, state.role].filter(Boolean).join(", ") + (state.term === null ? "" : ` in term ${state.term}`), ""],
+        ...(isKnown("logIndex") ? [[`log ends with entry ${state.last}`, ""]] : []),
+        ...(state.commit === null ? [] : [[`committed up to ${state.commit}`, ""]]),
         ...(state.source ? [[`copies its log from ${state.source}`, ""]] : []),
-        ...(state.cutOff ? [[state.cutOff, ""]] : []),
+        ...(state.links ? [[state.links, ""]] : []),
         ...node.boots.filter(([at]) => Math.abs(view.xOf(at, plot.clientWidth) - x) < 8)
-          .map(([at, incarnation, term]) => [`started at ${instant(at)}, incarnation ${incarnation}, term ${term}`, ""]),
+          .map(([at, incarnation, term]) => [`started at ${instant(at)}, incarnation ${incarnation}${term < 0 ? "" : `, term ${term}`}`, ""]),
         ...faultsDuring(time, time).map((fault) => [nameOfFault(fault), "dim"]),
       ]);
     },

@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{number: number, kind: string, nodes: string[], detail: string, meaning: string, began: number,
- *   ended: number, colour: string, cuts: [string, string][]}} Fault
+ *   ended: number, colour: string, cuts: [string, string][], degrades: string, pauses: boolean}} Fault
  * @typedef {{at: Float64Array, value: Float64Array}} Track
  * @typedef {{name: string, boots: [number, number, number][], down: [number, number, string][], roles: Track,
  *   terms: Track, commits: Track, logIndex: Track, logTerm: Track, sources: Track}} NodeLife
@@ -95,6 +95,9 @@ export const nodes = raw.cluster.nodes.map((/** @type {any} */ node) => ({
   roles: unpackTrack(node.roles), terms: unpackTrack(node.terms), commits: unpackTrack(node.commits),
   logIndex: unpackTrack(node.logIndex), logTerm: unpackTrack(node.logTerm), sources: unpackTrack(node.sources),
 }));
+
+/** Lines of the nodes' logs, as columns sorted by time; `node` is an index into `names`. */
+export const logs = { at: unpack(raw.logs.at), node: unpack(raw.logs.node), texts: /** @type {string[]} */ (raw.logs.texts) };
 
 const told = raw.messages;
 /** The messages, as columns sorted by departure. `took` is -1 if a message is not known to have arrived. */

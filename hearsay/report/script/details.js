@@ -5,7 +5,7 @@ import {
   END, anomalies, answerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodes, ops, rowOf,
 } from "./data.js";
 import { onPicked, picked, pickMoment, pickOp } from "./chosen.js";
-import { stateAt } from "./cluster.js";
+import { isKnown, stateAt } from "./cluster.js";
 import { faultsAround } from "./faults.js";
 import { counted, duration, grouped, instant } from "./format.js";
 
@@ -95,18 +95,19 @@ function linearization(row) {
 /** @param {number} moment */
 function cluster(moment) {
   const table = document.createElement("table"), header = table.createTHead().insertRow(), body = table.createTBody();
-  for (const name of ["node", "role", "term", "committed", "last entry"]) header.append(element("th", name));
+  const known = (/** @type {unknown} */ _, /** @type {number} */ i) => [true, isKnown("terms"), isKnown("commits"), isKnown("logIndex")][i];
+  for (const name of ["node", ...["role", "term", "committed", "last entry"].filter(known)]) header.append(element("th", name));
   for (const node of nodes) {
     const state = stateAt(node, moment), isUp = state.life === "running", row = body.insertRow();
     row.append(element("th", node.name));
     const [life, reason] = state.life.split(/: (.*)/s);
-    for (const text of [isUp ? state.role : life, state.term ?? "–", state.commit ?? "–", state.last])
+    for (const text of [isUp ? state.role || "up" : life, state.term ?? "–", state.commit ?? "–", state.last].filter(known))
       row.insertCell().textContent = String(text);
     row.className = isUp && state.role === "leader" ? "leader" : "";
-    const links = [reason, state.source && `copies its log from ${state.source}`, state.cutOff];
+    const links = [reason, state.source && `copies its log from ${state.source}`, state.links];
     if (!links.some(Boolean)) continue;
     const more = body.insertRow().insertCell();
-    more.colSpan = 5;
+    more.colSpan = header.cells.length;
     more.className = "dim";
     more.textContent = links.filter(Boolean).join("; ");
   }

@@ -5,6 +5,7 @@ import * as cluster from "./cluster.js";
 import * as details from "./details.js";
 import * as bands from "./faults.js";
 import * as filters from "./filters.js";
+import * as logs from "./logs.js";
 import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
@@ -96,7 +97,7 @@ function connectCopying() {
 }
 
 function startPlots() {
-  for (const part of [strip, bands, timeline, cluster, messages, filters, charts, details]) part.start();
+  for (const part of [strip, bands, timeline, cluster, logs, messages, filters, charts, details]) part.start();
   connectToolbar();
   connectKeys();
   const meanwhile = document.getElementById("meanwhile");

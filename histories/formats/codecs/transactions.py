@@ -216,7 +216,6 @@ class UsualOnLists(
     time: int | None = None
     value: _Steps | None = None  # type: ignore[assignment]  # Structs instead of plain data.
     key: None = None
-    node: str = ""
 
 
 def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exchange | None:

@@ -106,13 +106,13 @@ def test_a_missing_file_is_not_taken_for_a_run(typed: str, tmp_path: Path) -> No
 
 def test_all_sources_are_merged_by_time(run: RunDirectory, history: History) -> None:
     log = read_run_log(run)
-    assert [line.at for line in log.lines] == sorted(line.at for line in log.lines)
-    assert {line.source for line in log.lines} == set(SOURCES) - {"log"}, "simulated nodes log none"
+    assert [line.at for line in log] == sorted(line.at for line in log)
+    assert {line.source for line in log} == set(SOURCES) - {"log"}, "simulated nodes log none"
     ended = sum(op.completed != FOREVER for op in history.ops)
-    said = sum(line.source == "operations" for line in log.lines)
+    said = sum(line.source == "operations" for line in log)
     assert len(history.ops) + ended <= said <= 2 * len(history.ops)
     faults = [e for e in read_journal(run.journal).events if isinstance(e, FaultBegan)]
-    begun = [line for line in log.lines if line.source == "faults" and "begins" in line.text]
+    begun = [line for line in log if line.source == "faults" and "begins" in line.text]
     assert [line.at for line in begun] == [fault.time for fault in faults]
 
 
@@ -124,7 +124,7 @@ def test_the_log_says_whether_the_nodes_settled(
     copy.record.write_bytes(run.record.read_bytes())
     with JournalWriter(copy.journal) as journal:
         journal.write(Settled(time=Nanos(1), settled=settled, detail="so it is"))
-    assert [line.text for line in read_run_log(copy).lines] == [f"{word}: so it is"]
+    assert [line.text for line in read_run_log(copy)] == [f"{word}: so it is"]
 
 
 def test_a_nodes_log_is_told_on_the_clock_of_the_run(run: RunDirectory, tmp_path: Path) -> None:
@@ -140,9 +140,46 @@ def test_a_nodes_log_is_told_on_the_clock_of_the_run(run: RunDirectory, tmp_path
     text = f"{json.dumps(line)}\nTraceback: a program's own words\n"
     (copy / "nodes" / "n1" / "server.log").write_text(text, encoding="utf-8")
     log = read_run_log(RunDirectory(copy))
-    (said,) = (line for line in log.lines if line.source == "log")
+    said, untimed = (line for line in log if line.source == "log")
     assert (said.at, said.who, said.text) == (2_500_000_000, "n1", "info: hello (x=1)")
-    assert list(log.untimed.values()) == [1]
+    assert (untimed.at, untimed.text) == (FOREVER, "Traceback: a program's own words")
+
+
+def test_the_lines_of_any_log_can_be_selected(run: RunDirectory, tmp_path: Path) -> None:
+    copy = RunDirectory(tmp_path)
+    for path in (run.record, run.journal):
+        (tmp_path / path.name).write_bytes(path.read_bytes())
+    for node in ("n0", "n1"):
+        (copy.nodes / node).mkdir(parents=True)
+        (copy.nodes / node / "server.log").write_text(f"[red]one\ntwo\nlast of {node}\n")
+    copy.observations.write_text('["log",1000000000,"n0",9]\n["log",2000000000,"n0",13]\n["lo')
+
+    def listed(options: str) -> list[tuple[int | None, str]]:
+        done = hearsay_here("log", tmp_path, "--only", "log", "--json", *options.split())
+        return [(line["at"], line["text"]) for line in map(json.loads, done.stdout.splitlines())]
+
+    assert listed("--who n0") == [(10**9, "[red]one"), (2 * 10**9, "two"), (None, "last of n0")]
+    assert listed("--from 1.5") == [(2 * 10**9, "two")]
+    assert listed("--who n1") == [(None, "[red]one"), (None, "two"), (None, "last of n1")]
+    said = hearsay_here("log", tmp_path, "--only", "log", "--to", "1.5").stdout
+    assert "[red]one" in said
+    assert "4 log lines without a time" in said
+
+
+def test_the_node_of_a_call_is_listed_exported_and_read_back(tmp_path: Path) -> None:
+    file = tmp_path / "history.edn"
+    file.write_text(
+        """{:type :invoke :process 0 :f :write :value 1 :node "alpha"}
+        {:type :ok :process 0 :f :write :value 1}
+        {:type :invoke :process 1 :f :write :value 2}
+        {:type :info :process 1 :f :write :value 2 :node :beta}"""
+    )
+    for to in ("perfetto", "csv", "edn"):
+        hearsay_here("export", file, "--to", to, "--out", tmp_path / f"out.{to}")
+        assert all(node in (tmp_path / f"out.{to}").read_text() for node in ("alpha", "beta")), to
+    said = hearsay_here("history", tmp_path / "out.edn", "--node", "beta").stdout
+    assert "beta" in said
+    assert "alpha" not in said
 
 
 def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(

@@ -297,10 +297,8 @@ def test_lives_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> Non
     names = data["cluster"]["names"]
     assert n0["boots"] == [[0, 1, 0]]
     assert n0["down"] == [[1_000_000, 2_000_000, "shut down"]]
-    assert unpacked(n0["roles"]["at"]) == [0, 1_000_000, 2_000_000, 2_000_000]
+    assert unpacked(n0["roles"]["at"]) == [0, 2_000_000]
     assert [data["cluster"]["roles"][role] for role in unpacked(n0["roles"]["value"])] == [
-        "follower",
-        "down",
         "follower",
         "leader",
     ]

@@ -219,6 +219,21 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("kind", "detail", "degrades"),
+    [
+        ("isolate", "leader; n0 <-x-> n1", ""),
+        ("isolate", "leader; slower by 3 ± 0 ms: n0 <-x-> n1, n0 <-x-> n2", "slower by 3 ± 0 ms"),
+        ("lossy", "messages lost (5%)", "lossy"),
+        ("kill", "leader", ""),
+    ],
+)
+def test_degraded_links_are_told_from_cut_ones(kind: str, detail: str, degrades: str) -> None:
+    began = FaultBegan(time=Nanos(1), fault=0, kind=kind, nodes=("n0",), detail=detail)
+    (shown,) = faults_payload(pair([began]).faults, end=9)
+    assert shown["degrades"] == degrades
+
+
 def test_a_fault_has_the_number_by_which_the_terminal_names_it() -> None:
     began = FaultBegan(time=Nanos(1), fault=3, kind="kill", nodes=("n0",), detail="")
     (fault,) = pair([began]).faults

@@ -1,0 +1,78 @@
+"""Each node gets a row, from the best record that the run has of it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hearsay.checker.raft.life import ClusterLife, Point, cluster_life
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
+from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
+from hearsay.histories.cluster.poll import Status, StatusPoll
+from hearsay.histories.op import Nanos
+from hearsay.histories.pairing import pair
+from hearsay.report.life import NO_ROLE, life_of
+from hearsay.report.payload import TextTable, cluster_payload
+
+
+def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True) -> list[Event]:
+    return [
+        FaultBegan(time=Nanos(began), fault=number, kind=kind, nodes=("n0",), detail=""),
+        FaultEnded(time=Nanos(ended), fault=number, evidence="", effect=effect),
+    ]
+
+
+EVENTS = (
+    *fault(0, "kill", 10, 20),
+    *fault(1, "crash-at", 22, 26, effect=False),
+    *fault(2, "crash-at", 30, 50),
+    *fault(3, "isolate", 55, 60),
+    NodeDied(time=Nanos(70), node="n0", status="exit status 3", last_lines=()),
+)
+
+
+def life(observations: Sequence[Observation], *statuses: tuple[int, Status]) -> ClusterLife:
+    polls = [
+        StatusPoll(node="n0", life=1, asked=Nanos(at), answered=Nanos(at), status=status)
+        for at, status in statuses
+    ]
+    return life_of(
+        ("n0", "n1"),
+        cluster_life({}),
+        events=EVENTS,
+        faults=pair(EVENTS).faults,
+        polls=polls,
+        observations=observations,
+    )
+
+
+def outages(cluster: ClusterLife) -> list[object]:
+    nodes = cluster_payload(cluster, pair(EVENTS).faults, TextTable(), 100)["nodes"]
+    assert isinstance(nodes, list)
+    return [node["down"] for node in nodes]
+
+
+def test_the_journal_alone_tells_when_a_node_was_down() -> None:
+    down = [[10, 20, "kill"], [30, 50, "crash-at"], [70, 100, "exit status 3"]]
+    assert outages(life(())) == [down, []]
+
+
+def test_observations_tell_when_a_crash_really_came() -> None:
+    turns = zip((Up, Down) * 3, (1, 9, 18, 41, 48, 71), strict=True)
+    down = [[9, 18, "kill"], [41, 48, "crash-at"], [71, 100, "exit status 3"]]
+    assert outages(life([kind(Nanos(at), "n0") for kind, at in turns])) == [down, []]
+
+
+def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() -> None:
+    named = [Leading(Nanos(2), "n0"), Leading(Nanos(11), ""), Leading(Nanos(14), "n1")]
+    cluster = life(named, (3, Status(term=4)))
+    assert cluster.roles["n0"] == (Point(2, "leader"), Point(11, NO_ROLE))
+    assert cluster.terms == {"n0": (Point(3, 4),), "n1": ()}
+    assert [led.node for led in cluster.leaderships] == ["n0", "n1"]
+
+
+def test_a_polled_role_comes_first_and_does_not_outlive_the_process() -> None:
+    leads = Status(role="leader", term=1, commit_index=2**63)
+    cluster = life([Leading(Nanos(1), "n1")], (3, leads), (5, leads), (25, leads))
+    roles = [(point.at, point.value) for point in cluster.roles["n0"]]
+    assert roles == [(0, NO_ROLE), (3, "leader"), (20, NO_ROLE), (25, "leader"), (50, NO_ROLE)]
+    assert cluster.commit_points["n0"] == ()
