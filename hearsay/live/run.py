@@ -110,7 +110,8 @@ async def run_live(
                 await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
                 await _await_first_settling(options, run, running)
-                if overrides(system, "leader") and not run.traces():  # Those would say more.
+                knows_roles = running.polling.knows_roles() or bool(run.traces())
+                if overrides(system, "leader") and not knows_roles:
                     await stopping.enter_async_context(observer.watching_leader())
                 live = LiveRun(
                     driver=driver,

@@ -21,7 +21,7 @@ from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.file_changes import FileChanges
-from hearsay.systems.logs import LogFollower, StampedLine
+from hearsay.systems.logs import LogFollower, LoggedLine
 from hearsay.wall_clock import pause
 
 LEADER_INTERVAL_S: Final = 0.02
@@ -78,7 +78,7 @@ class EventWatch:
         self._succession.restarted(node)
         self._report(Occurrence(Restarts, node))
 
-    def _logged(self, line: StampedLine) -> None:
+    def _logged(self, line: LoggedLine) -> None:
         self._report(Occurrence(LogsLine, NodeId(line.node), line.text))
 
     def _changed(self, path: Path) -> None:

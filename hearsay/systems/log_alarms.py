@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.systems.logs import LogFollower, StampedLine
+from hearsay.systems.logs import LogFollower, LoggedLine
 
 LINE_MAX: Final = 500
 """A reported log line is cut to this many characters."""
@@ -49,7 +49,7 @@ class LogWatch:
             self._reported.add(key)
             yield self._found.pop(key)
 
-    def _scan(self, line: StampedLine) -> None:
+    def _scan(self, line: LoggedLine) -> None:
         for pattern in self._patterns:
             key = line.node, pattern.pattern
             if key not in self._reported and pattern.search(line.text):

@@ -8,34 +8,29 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.op import Nanos
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StampedLine:
-    """A complete line of the log of ``node``, and the time of the run at which it was read."""
+class LoggedLine:
+    """A complete line of the log of ``node``."""
 
     node: str
-    time: Nanos
     text: str
 
 
 class LogFollower:
     """Reads each line of the nodes' logs once, and shows it to all ``listeners``."""
 
-    def __init__(self, logs: Mapping[str, Path], now: Callable[[], Nanos]) -> None:
+    def __init__(self, logs: Mapping[str, Path]) -> None:
         """Follow ``logs``, which maps node names to files; these need not exist yet."""
-        self.listeners: Final[list[Callable[[StampedLine], None]]] = []
+        self.listeners: Final[list[Callable[[LoggedLine], None]]] = []
         self._logs = logs
-        self._now = now
         self._read = dict.fromkeys(logs, 0)
 
     def catch_up(self, *nodes: str) -> None:
         """Read the lines that were completed since the last call, of ``nodes`` or else of all."""
         for node in (nodes or self._logs) if self.listeners else ():
-            time = self._now()
             for text in self._new_lines(node):
-                line = StampedLine(node=node, time=time, text=text)
+                line = LoggedLine(node=node, text=text)
                 for listener in self.listeners:
                     listener(line)
 

@@ -118,6 +118,10 @@ class Polling:
                 terms[NodeId(life.member.node.name)] = life.status.term or 0
         return max(terms, key=terms.__getitem__, default=None)
 
+    def knows_roles(self) -> bool:
+        """Return whether the latest status of some node tells its role."""
+        return any(life.status is not None and life.status.role for life in self._awake())
+
     async def catch_up(self) -> None:
         """Ask every node thoroughly now, but wait no longer than ``CATCHING_UP_MAX_S``.
 

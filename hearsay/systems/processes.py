@@ -94,7 +94,7 @@ class SystemRunner(Linked, Machines, Operator):
             rng: Makes the random choices of link delays and file damage.
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
-            clock: The run's clock, which stamps the polls and the lines of the nodes' logs.
+            clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
 
         Raises:
@@ -126,9 +126,8 @@ class SystemRunner(Linked, Machines, Operator):
         self._services = tuple(system.ports)
         self._clocks = {}
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
-        now = (clock or RunClock()).now
-        self.logs: Final = LogFollower(logs, now)
-        self.polling: Final = Polling(self.guarded, now)
+        self.logs: Final = LogFollower(logs)
+        self.polling: Final = Polling(self.guarded, (clock or RunClock()).now)
         self.events: Final = EventWatch(
             directory, self.logs, self.leader, lambda name: name in self.nodes and self._runs(name)
         )

@@ -17,7 +17,7 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** Whether anything is known of this for any node. @param {"roles" | "terms" | "commits" | "logIndex" | "sources"} track */
 export const isKnown = (track) => nodes.some((node) => node[track].at.length > 0);
 
-const STRIP = 12, SOURCES = isKnown("sources") ? STRIP + 1 : 0, ROW = 46 + SOURCES;
+const TICK = 4, STRIP = 12, SOURCES = isKnown("sources") ? STRIP + 1 : 0, ROW = 46 + SOURCES;
 const TOP = anomalies.length ? 20 : 6, AXIS = 22, view = overview;
 /** The height of the bar that shows a node's role and term. */
 export const BAND = 20;
@@ -143,14 +143,14 @@ function drawNode(context, width, place) {
   const node = nodes[place], top = TOP + place * ROW + 3;
   drawLife(context, view, width, place, top);
   eachStretch(place, view, width, ({ life, role, from, to }) => {
-    if (life === "running" && role === "follower") drawSources(context, width, node, top + BAND + 1, from, to);
+    if (life === "running" && role === "follower") drawSources(context, width, node, top + BAND + TICK + 1, from, to);
   });
   for (const { from, to, told, shade } of absences[place])
-    strip(context, width, shade, [told, told.replace(/cut off from |does not hear |not heard by |links.*?: /g, "")], top + BAND + SOURCES + 1, from, to);
+    strip(context, width, shade, [told, told.replace(/cut off from |does not hear |not heard by |links.*?: /g, "")], top + BAND + TICK + SOURCES + 1, from, to);
   context.fillStyle = colour("muted");
   logs.at.forEach((at, i) => {
     if (names[logs.node[i]] === node.name && view.from <= at && at <= view.to)
-      context.fillRect(Math.round(view.xOf(at, width)), top + BAND + SOURCES + STRIP + 2, 1, 4);
+      context.fillRect(Math.round(view.xOf(at, width)), top + BAND, 1, TICK);
   });
 }
 

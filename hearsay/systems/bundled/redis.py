@@ -23,6 +23,7 @@ from hearsay import (
     Ok,
     Outcome,
     Read,
+    Status,
     System,
     Txn,
     Write,
@@ -122,6 +123,11 @@ class RedisWithSentinel(System):
 
     def connect(self, node: Node) -> Client:
         return Client(node)
+
+    def status(self, node: Node) -> Status:
+        """Return the node's role, so that the report can show two masters at once."""
+        with redis.Redis(node.host, node.port(), socket_timeout=1) as server:
+            return Status(role=server.info("replication")["role"])
 
     def leader(self, nodes: Sequence[Node]) -> Node | None:
         for node in nodes:

@@ -285,6 +285,7 @@ class System(abc.ABC):
 
         Override this if your system has leaders, so that faults can aim at them and clients can
         follow them (``--option clients=leader``).  If ``status`` tells roles, you need not.
+        It is also asked now and then for the report, perhaps during another call of it.
         """
         del nodes
         return None

@@ -14,8 +14,9 @@ from playwright.sync_api import Browser, expect, sync_playwright
 from hearsay.histories.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import replace_fields
+from hearsay.histories.op import Nanos, replace_fields
 from hearsay.report.data import ReportData
+from hearsay.report.node_logs import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render
 from hearsay.system_under_test.names import SECOND
 from tests.checker.verdicts import valid
@@ -54,6 +55,24 @@ def show(browser: Browser, tmp_path: Path) -> Show:
         return opened(browser, document, **options)
 
     return shown
+
+
+def test_log_lines_are_shown_as_text_around_the_violation_and_can_be_filtered(show: Show) -> None:
+    markup = "<img src=x onerror=alert(1)></script>"
+    lines = [
+        NodeLine(at=Nanos(at * SECOND // 50), node=f"n{at % 2}", offset=at, text=f"{markup} {at}.")
+        for at in range(1_500)
+    ]
+    with show(replace(invalid_report(), logs=Excerpt(lines))) as tab:
+        tab.page.locator("#logs").scroll_into_view_if_needed()
+        expect(tab.page.locator("#logs .violation")).to_be_in_viewport()
+        assert markup in tab.text("#logs")
+        tab.ask("() => hearsay.pickMoment(1e9)")
+        tab.page.select_option("#logs-node", "n1")
+        tab.page.fill("#logs-search", "> 5")
+        assert " 51." in tab.text("#logs")
+        assert not any(other in tab.text("#logs") for other in (" 50.", " 49."))
+        assert tab.complaints == []
 
 
 def lanes(tab: Opened) -> float:

@@ -6,12 +6,11 @@ from pathlib import Path
 
 from hearsay.systems.log_alarms import Alarm, LogWatch
 from hearsay.systems.logs import LogFollower
-from hearsay.wall_clock import RunClock
 
 
 def test_each_pattern_is_reported_once_for_each_node(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log", "n1": tmp_path / "n1.log"}
-    watch = LogWatch(LogFollower(logs, RunClock().now), ("panic:", "corrupt(ed|ion)"))
+    watch = LogWatch(LogFollower(logs), ("panic:", "corrupt(ed|ion)"))
     assert list(watch.look()) == [], "there is no log yet"
     logs["n0"].write_text("started\nall is well\npan")
     assert list(watch.look()) == []
@@ -28,7 +27,7 @@ def test_each_pattern_is_reported_once_for_each_node(tmp_path: Path) -> None:
 
 def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log"}
-    watch = LogWatch(LogFollower(logs, RunClock().now), ("panic:",))
+    watch = LogWatch(LogFollower(logs), ("panic:",))
     logs["n0"].write_text("panic: my files are damaged\n")
     assert list(watch.look(later=("n0",))) == []
     watch.skip("n0")
