@@ -57,9 +57,10 @@ def test_the_journal_alone_tells_when_a_node_was_down() -> None:
 
 
 def test_observations_tell_when_a_crash_really_came() -> None:
-    turns = zip((Up, Down) * 3, (1, 9, 18, 41, 48, 71), strict=True)
+    seen: list[Observation] = [Up(Nanos(at), "n0") for at in (1, 18, 48)]
+    seen += [Down(Nanos(at), "n0") for at in (9, 41, 71)]
     down = [[9, 18, "kill"], [41, 48, "crash-at"], [71, 100, "exit status 3"]]
-    assert outages(life([kind(Nanos(at), "n0") for kind, at in turns])) == [down, []]
+    assert outages(life(sorted(seen, key=lambda each: each.time))) == [down, []]
 
 
 def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() -> None:
