@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
 from pathlib import Path
@@ -18,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
@@ -215,6 +217,17 @@ def read_polls(path: Path) -> Iterator[NodePoll]:
         for number, line in _lines(block, str(path), number + 1):  # noqa: B020  It counts on.
             if line.endswith(b"\n"):
                 yield _decoded(decoder.decode, line, str(path), number)
+
+
+def read_observations(path: Path) -> list[Observation]:
+    """Return the lines that can be read; none for a run without this file."""
+    decoder: msgspec.json.Decoder[Observation] = msgspec.json.Decoder(Observation)
+    found: list[Observation] = []
+    with suppress(OSError), path.open("rb") as file:
+        for line in file:
+            with suppress(msgspec.DecodeError, UnicodeError):  # This must not cost a verdict.
+                found.append(decoder.decode(line))
+    return found
 
 
 def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:

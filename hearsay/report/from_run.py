@@ -12,8 +12,7 @@ from hearsay.checker.verdict import Invalid
 from hearsay.errors import ReportError
 from hearsay.files import replace_file, writing
 from hearsay.histories.cluster.event import NodeDied, Note
-from hearsay.histories.cluster.observation import read_observations
-from hearsay.histories.journal import read_polls
+from hearsay.histories.journal import read_observations, read_polls
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
 from hearsay.judging.inspector import ask

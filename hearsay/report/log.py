@@ -20,10 +20,9 @@ from hearsay.histories.cluster.event import (
     Opened,
     Settled,
 )
-from hearsay.histories.cluster.observation import read_observations
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
-from hearsay.histories.journal import read_journal
+from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
 from hearsay.judging.inspector import read_traces

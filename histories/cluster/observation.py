@@ -6,11 +6,9 @@ that something has changed since the last look, some milliseconds before.
 
 from __future__ import annotations
 
-from contextlib import suppress
-from pathlib import Path
 from typing import TypeAlias
 
-from msgspec import DecodeError, Struct, json
+from msgspec import Struct
 
 from hearsay.histories.op import Nanos
 
@@ -39,14 +37,3 @@ class LogSize(_Observation, frozen=True, tag="log"):
 
 
 Observation: TypeAlias = Up | Down | Leading | LogSize
-
-
-def read_observations(path: Path) -> list[Observation]:
-    """Return the lines that can be read; none for a run without this file."""
-    decode = json.Decoder(Observation).decode
-    found: list[Observation] = []
-    with suppress(OSError), path.open("rb") as file:
-        for line in file:
-            with suppress(DecodeError, UnicodeError):  # Damage here must not cost a verdict.
-                found.append(decode(line))
-    return found

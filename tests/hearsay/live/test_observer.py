@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from hearsay import Node
-from hearsay.histories.cluster.observation import Down, Leading, LogSize, Up, read_observations
+from hearsay.histories.cluster.observation import Down, Leading, LogSize, Up
+from hearsay.histories.journal import read_observations
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.live.observer import Observer
 from hearsay.report.log import read_run_log
