@@ -53,8 +53,9 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
         # A read is worded with the elements that it saw or missed, by the arrows that touch it.
         about = {(entered, ends[at - 1][0]), (left, ends[at][1])}
         unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
+        where = f" at {op.node}" if op.node else ""
         lines: list[tuple[_Step | None, str]] = [
-            (None, f"{names[op.index]}: op {op.index}, process {op.process}{unknown}")
+            (None, f"{names[op.index]}: op {op.index}, process {op.process}{where}{unknown}")
         ]
         is_short = len(steps[at]) <= _STEPS_WHOLE_MAX
         shown = set(steps[at]) if is_short else {entered, left}
