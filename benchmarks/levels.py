@@ -56,7 +56,7 @@ def correct(
 
 
 @app.command()
-def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] = 3) -> None:
+def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] = 2) -> None:
     """Count the bugs that each level finds, in runs with the faults that each bug needs."""
     collect_seldom()
     console, found = Console(), []

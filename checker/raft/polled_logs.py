@@ -19,8 +19,8 @@ from typing import TypeAlias
 
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.ledger import Entry, Ledger
+from hearsay.checker.raft.polled_life import HOLD_NS, PolledLife, Seen
 from hearsay.checker.raft.polled_statuses import leaderships
-from hearsay.checker.raft.watch import HOLD_NS, Seen, Watch
 from hearsay.checker.two_logs import two_logs
 from hearsay.histories.cluster.poll import LogEntry, LogPoll, Status, StatusPoll, between
 
@@ -48,7 +48,7 @@ class _Reading:
     status: Status
 
 
-def holes_in(watches: Mapping[str, Sequence[Watch]]) -> set[Leap]:
+def holes_in(lives_by_node: Mapping[str, Sequence[PolledLife]]) -> set[Leap]:
     """Return the leaps between indexes at which a log may have left out entries.
 
     The indexes of ZAB and of an oplog leap by nature, and then they do so on most nodes.  Any other
@@ -56,8 +56,8 @@ def holes_in(watches: Mapping[str, Sequence[Watch]]) -> set[Leap]:
     """
     indexes: set[int] = set()
     nodes: dict[Leap, set[str]] = defaultdict(set)
-    for node, lives in watches.items():
-        for poll in (poll for watch in lives for poll in watch.polls):
+    for node, lives in lives_by_node.items():
+        for poll in (poll for life in lives for poll in life.polls):
             if isinstance(poll, LogPoll):
                 indexes.update(entry.index for entry in poll.added)
                 for leap in _leaps(poll):
@@ -65,20 +65,20 @@ def holes_in(watches: Mapping[str, Sequence[Watch]]) -> set[Leap]:
     return {
         leap
         for leap, showing in nodes.items()
-        if 2 * len(showing) <= len(watches) or leap[1] - 1 in indexes
+        if 2 * len(showing) <= len(lives_by_node) or leap[1] - 1 in indexes
     }
 
 
-def record_logs(lives: Sequence[Watch], holes: Container[Leap], ledger: Ledger) -> None:
+def record_logs(lives: Sequence[PolledLife], holes: Container[Leap], ledger: Ledger) -> None:
     """Enter in ``ledger`` what the logs of one node show, and check that it kept its commits.
 
     Cost: O(entries) in Python, and a copy of the log for each reading.
     """
     replay = _Replay(holes)
-    for watch in lives:
-        life = _Life(watch, ledger)
-        for reading in replay.readings(watch):
-            life.record(reading)
+    for life in lives:
+        recorder = _Recorder(life, ledger)
+        for reading in replay.readings(life):
+            recorder.record(reading)
 
 
 class _Replay:
@@ -89,10 +89,10 @@ class _Replay:
         self._holes: list[Leap] = []
         self._log: list[LogEntry] = []
 
-    def readings(self, watch: Watch) -> Iterator[_Reading]:
+    def readings(self, life: PolledLife) -> Iterator[_Reading]:
         status = Status()
         earlier: list[tuple[LogPoll, int, Status]] = []
-        for poll, watched_ns in zip(watch.polls, watch.watched_ns, strict=True):
+        for poll, watched_ns in zip(life.polls, life.watched_ns, strict=True):
             if isinstance(poll, StatusPoll):
                 status = poll.status
                 continue
@@ -119,12 +119,12 @@ class _Replay:
             )
 
 
-class _Life:
+class _Recorder:
     """Enters the readings of one life of a node in a ledger, each firm entry only once."""
 
-    def __init__(self, watch: Watch, ledger: Ledger) -> None:
+    def __init__(self, life: PolledLife, ledger: Ledger) -> None:
         self._ledger = ledger
-        self._led = leaderships(watch)
+        self._led = leaderships(life)
         self._ordered = self._committed = 0
         """The indexes from which on the order of entries, and their commits, are still news."""
         self._kept: tuple[Sequence[LogEntry], Seen] | None = None

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from hearsay.checker.raft.ledger import Ledger
+from hearsay.checker.raft.polled_life import lives_of
 from hearsay.checker.raft.polled_logs import holes_in, record_logs
 from hearsay.checker.raft.polled_statuses import check_terms, leaderships, states
-from hearsay.checker.raft.watch import watches_of
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
@@ -23,20 +23,20 @@ def record_polls(
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for the faults that make nodes forget.
     """
-    watches = watches_of(polls)
-    holes = holes_in(watches)
-    everything = [watch for lives in watches.values() for watch in lives]
-    led = [pair for watch in everything for pair in leaderships(watch).items()]
-    for term, stretch in sorted(led, key=lambda pair: pair[1].polls[0].asked):
-        ledger.record_leader(term, stretch.seen(f"led term {term}"))
-    for node, lives in watches.items():
+    lives_by_node = lives_of(polls)
+    holes = holes_in(lives_by_node)
+    everything = [life for lives in lives_by_node.values() for life in lives]
+    led = [pair for life in everything for pair in leaderships(life).items()]
+    for term, streak in sorted(led, key=lambda pair: pair[1].polls[0].asked):
+        ledger.record_leader(term, streak.seen(f"led term {term}"))
+    for node, lives in lives_by_node.items():
         check_terms(lives, _times_of_forgetting(node, events), ledger.findings)
-        for watch in lives:
-            for state in states(watch, is_last=watch is lives[-1]):
+        for life in lives:
+            for state in states(life, is_last=life is lives[-1]):
                 ledger.record_state(*state)
         record_logs(lives, holes, ledger)
     ledger.finish()
-    return Observations(used=sum(len(watch.polls) for watch in everything), what="polls")
+    return Observations(used=sum(len(life.polls) for life in everything), what="polls")
 
 
 def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:

@@ -1,4 +1,4 @@
-"""The polls of one life of a node, and the stretches in which its answers stayed the same.
+"""The polls of one life of a node, and the streaks in which its answers stayed the same.
 
 One poll proves little.  Its fields are read at different moments, some lag behind the others, and a
 node may be caught halfway through a change.  So only what *held* is believed.
@@ -35,7 +35,7 @@ class Seen:
 
 
 @dataclass(frozen=True, slots=True)
-class Watch:
+class PolledLife:
     """The ``polls`` of one life of a node, in order.
 
     ``watched_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
@@ -45,7 +45,7 @@ class Watch:
     polls: Sequence[NodePoll]
     watched_ns: Sequence[int]
 
-    def stretches(self, key: Callable[[Status], object]) -> Iterator[Stretch]:
+    def streaks(self, key: Callable[[Status], object]) -> Iterator[Streak]:
         """Split the statuses wherever their ``key`` changes."""
         statuses = (
             (poll, watched_ns)
@@ -54,11 +54,11 @@ class Watch:
         )
         for _, group in groupby(statuses, lambda pair: key(pair[0].status)):
             polls, times = zip(*group, strict=True)
-            yield Stretch(polls, times[-1] - times[0])
+            yield Streak(polls, times[-1] - times[0])
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class Streak:
     """Successive ``polls`` of one life of a node that agree in some respect."""
 
     polls: Sequence[StatusPoll]
@@ -80,14 +80,14 @@ class Stretch:
         return Seen(first.node, last.answered, f"{what}, in {len(self.polls):,} polls {since}")
 
 
-def watches_of(polls: Iterable[NodePoll]) -> dict[str, list[Watch]]:
+def lives_of(polls: Iterable[NodePoll]) -> dict[str, list[PolledLife]]:
     """Return the lives of each node, oldest first; each node's ``polls`` must be in order."""
-    watches: dict[str, list[Watch]] = {}
+    lives_by_node: dict[str, list[PolledLife]] = {}
     by_node = sorted(polls, key=lambda poll: poll.node)
     for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
-        life = list(group)
+        own = list(group)
         watched_ns = [0]
-        for earlier, later in pairwise(life):
+        for earlier, later in pairwise(own):
             watched_ns.append(watched_ns[-1] + min(later.asked - earlier.answered, BRIEFLY_NS))
-        watches.setdefault(node, []).append(Watch(life, watched_ns))
-    return watches
+        lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns))
+    return lives_by_node
