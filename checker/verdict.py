@@ -151,7 +151,7 @@ class Observations:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Scope:
+class InvariantScope:
     """Which of its invariants a checker had the evidence for.
 
     Attributes:
@@ -173,7 +173,7 @@ class Valid:
 
     observed: Observations
     note: str = ""
-    scope: Scope | None = None
+    scope: InvariantScope | None = None
 
     def __post_init__(self) -> None:
         assert self.observed.used > 0, "a valid verdict needs at least one observation"
@@ -192,7 +192,7 @@ class Invalid:
     note: str = ""
     more: int = 0
     loss: str = ""
-    scope: Scope | None = None
+    scope: InvariantScope | None = None
 
     def __post_init__(self) -> None:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"

@@ -146,7 +146,7 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
                 break
             if number == 1:
                 _require_schema(line, file)
-            event, unknown = _decoded(_decode_event, line, file, number)
+            event, unknown = decoded(_decode_event, line, file, number)
             events.append(event)
             unused += unknown
             if (number == 1) != isinstance(events[-1], Opened):
@@ -178,7 +178,7 @@ def _lost(written: object, kept: object) -> Iterator[str]:
 
 
 def read_trace(path: Path) -> Trace:
-    """Read a node's trace, complete or cut short by a crash.
+    """Read a trace that has every field of every event; a crash may have cut it short.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
@@ -187,11 +187,10 @@ def read_trace(path: Path) -> Trace:
     decoder: msgspec.json.Decoder[NodeEvent] = msgspec.json.Decoder(NodeEvent)
     file = str(path)
     events: list[NodeEvent] = []
-    for block in _blocks(path):
-        for number, line in _lines(block, file, len(events) + 1):
-            if not line.endswith(b"\n"):
-                return Trace(tuple(events), torn_line(number, line), file)
-            events.append(_decoded(decoder.decode, line, file, number))
+    for number, line in numbered_lines(path):
+        if not line.endswith(b"\n"):
+            return Trace(tuple(events), torn_line(number, line), file)
+        events.append(decoded(decoder.decode, line, file, number))
     return Trace(tuple(events), None, file)
 
 
@@ -212,11 +211,17 @@ def read_polls(path: Path) -> Iterator[NodePoll]:
         MalformedHistory: A finished line is not a poll.
     """
     decoder: msgspec.json.Decoder[NodePoll] = msgspec.json.Decoder(NodePoll)
+    for number, line in numbered_lines(path):
+        if line.endswith(b"\n"):
+            yield decoded(decoder.decode, line, str(path), number)
+
+
+def numbered_lines(path: Path) -> Iterator[tuple[int, bytes]]:
+    """Yield the lines of a file with their newlines, numbered from 1.  Raises HistoryError."""
     number = 0
     for block in _blocks(path):
         for number, line in _lines(block, str(path), number + 1):  # noqa: B020  It counts on.
-            if line.endswith(b"\n"):
-                yield _decoded(decoder.decode, line, str(path), number)
+            yield number, line
 
 
 def read_observations(path: Path) -> list[Observation]:
@@ -299,9 +304,8 @@ def _plain_events(block: bytes) -> list[Event] | None:
 EventType = TypeVar("EventType")
 
 
-def _decoded(
-    decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
-) -> EventType:
+def decoded(decode: Callable[[bytes], EventType], line: bytes, file: str, number: int) -> EventType:
+    """Return ``decode(line)``; raise ``MalformedHistory``, with the place, if msgspec objects."""
     try:
         return decode(line)
     except msgspec.ValidationError as error:

@@ -8,7 +8,7 @@ from enum import Enum
 from typing import Final, Protocol
 
 from hearsay.checker.two_logs import TwoLogs
-from hearsay.checker.verdict import Anomaly, Scope
+from hearsay.checker.verdict import Anomaly, InvariantScope
 from hearsay.histories.cluster.trace import Answered, Applied, Booted, Committed, NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
 
@@ -69,6 +69,10 @@ NEEDS: Final = {
         "entries and commits (log and status, or appended and committed events)",
     ),
     Invariant.STATE_MACHINE_SAFETY: "applied events with digests",
+    Invariant.ONE_VOTE: "vote_told events",
+    Invariant.COMMIT_POINTS: "booted and committed events",
+    Invariant.LEADER_APPEND_ONLY: "booted, role_changed, appended and truncated events",
+    Invariant.APPLIED_COMMITTED: "appended and applied events with digests",
 }
 """The least evidence that decides each invariant; the others need ``COMPLETE``."""
 
@@ -198,10 +202,10 @@ class Violations:
         }
         return other
 
-    def scope(self) -> Scope:
+    def scope(self) -> InvariantScope:
         """Return which invariants were checked, and what each of the others would need."""
         checked = self.checked | self._found.keys()
-        return Scope(
+        return InvariantScope(
             checked=tuple(each.kind for each in Invariant if each in checked),
             unchecked={
                 each.kind: NEEDS.get(each, COMPLETE) for each in Invariant if each not in checked

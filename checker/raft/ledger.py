@@ -15,7 +15,7 @@ from hearsay.histories.cluster.poll import LogEntry
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class KnownEntry:
     """What ``seen`` shows of the log entry at ``index``; ``None`` stands for what it does not."""
 
     index: int
@@ -26,7 +26,7 @@ class Entry:
     def __str__(self) -> str:
         return f"entry {self.index}" + ("" if self.term is None else f" of term {self.term}")
 
-    def contradicts(self, other: Entry) -> bool:
+    def contradicts(self, other: KnownEntry) -> bool:
         """Return whether the two cannot be the same entry."""
         return _differ(self.term, other.term) or _differ(self.digest, other.digest)
 
@@ -36,7 +36,7 @@ class _LeaderLog:
     """The leader of ``term`` had nothing from earlier terms after ``last``."""
 
     term: int
-    last: Entry
+    last: KnownEntry
     seen: Witness
 
 
@@ -50,16 +50,16 @@ class Ledger:
     def __init__(self, findings: Violations, leaders: dict[int, Witness]) -> None:
         self.findings = findings
         self.leaders = leaders
-        self._entries: dict[tuple[int, int | None], Entry] = {}
-        self._before: dict[tuple[int, int | None], tuple[Entry, Entry]] = {}
-        self._first_of_term: dict[int, Entry] = {}
-        self._committed: dict[int, Entry] = {}
-        self._dated: dict[int, Entry] = {}
+        self._entries: dict[tuple[int, int | None], KnownEntry] = {}
+        self._before: dict[tuple[int, int | None], tuple[KnownEntry, KnownEntry]] = {}
+        self._first_of_term: dict[int, KnownEntry] = {}
+        self._committed: dict[int, KnownEntry] = {}
+        self._dated: dict[int, KnownEntry] = {}
         """For each term, the last entry that is known to have been committed by then."""
-        self._undated: dict[int, Entry] = {}
+        self._undated: dict[int, KnownEntry] = {}
         """For each term, its last entry that was committed, nobody knows in which term."""
         self._leader_logs: list[_LeaderLog] = []
-        self._applied: dict[int, Entry] = {}
+        self._applied: dict[int, KnownEntry] = {}
         self._results: dict[tuple[object, ...], tuple[int | str, Witness]] = {}
         self._states: dict[int, tuple[int | str, Witness]] = {}
 
@@ -75,7 +75,7 @@ class Ledger:
                 here,
             )
 
-    def record_entry(self, entry: Entry, before: Entry | None) -> None:
+    def record_entry(self, entry: KnownEntry, before: KnownEntry | None) -> None:
         """Record that a log had ``entry``, right after ``before`` if that is known.
 
         Log matching follows by induction, if equal indexes and terms always come with equal digests
@@ -110,7 +110,7 @@ class Ledger:
                     [before, entry],
                 )
 
-    def record_commit(self, entry: Entry, by_term: int | None = None) -> None:
+    def record_commit(self, entry: KnownEntry, by_term: int | None = None) -> None:
         """Record that ``entry`` is committed: in ``by_term`` or earlier, if that is known."""
         if by_term is not None:
             _keep_last(self._dated, by_term, entry)
@@ -127,17 +127,17 @@ class Ledger:
                 [entry],
             )
 
-    def record_leader_log(self, term: int, last: Entry, here: Witness) -> None:
+    def record_leader_log(self, term: int, last: KnownEntry, here: Witness) -> None:
         """Record that the log of the leader of ``term`` ended with ``last``, while it led.
 
         The entries before ``last`` are those that ``record_entry`` has been told of.
         """
         self._leader_logs.append(_LeaderLog(term, last, here))
 
-    def record_apply(self, entry: Entry, result: int | str | None) -> None:
+    def record_apply(self, entry: KnownEntry, result: int | str | None) -> None:
         """Record that a node applied ``entry``; ``result`` is a digest of what came of it."""
         here = entry.seen
-        if entry.term is not None or entry.digest is not None:
+        if entry.index in self._applied and (entry.term, entry.digest) != (None, None):
             self.findings.checked.add(Invariant.STATE_MACHINE_SAFETY)
         if other := _contradicted(self._applied, entry):
             self._report_logs(
@@ -196,11 +196,11 @@ class Ledger:
     def _logs_by_entries(self) -> Iterable[_LeaderLog]:
         """Yield what each term's first entry tells of the log of the leader that created it."""
         for term, first in self._first_of_term.items():
-            unknown = Entry(first.index - 1, None, None, first.seen)
+            unknown = KnownEntry(first.index - 1, None, None, first.seen)
             before, _ = self._before.get((first.index, term), (unknown, first))
             yield _LeaderLog(term, before, first.seen)
 
-    def _lacks(self, log: _LeaderLog, entry: Entry) -> bool:
+    def _lacks(self, log: _LeaderLog, entry: KnownEntry) -> bool:
         """Return whether ``log`` certainly lacks ``entry``."""
         own = log.last
         while own.index > entry.index and (link := self._before.get((own.index, own.term))):
@@ -209,7 +209,7 @@ class Ledger:
             return True
         return own.term is not None and entry.term is not None and own.term < entry.term
 
-    def _report_gap(self, log: _LeaderLog, entry: Entry) -> None:
+    def _report_gap(self, log: _LeaderLog, entry: KnownEntry) -> None:
         elected = self.leaders.get(log.term)
         first = self._first_of_term.get(log.term)
         leader = f"{elected.node} was" if elected else "a node was"
@@ -228,7 +228,11 @@ class Ledger:
         )
 
     def _report_logs(
-        self, invariant: Invariant, explanation: str, one: Sequence[Entry], other: Sequence[Entry]
+        self,
+        invariant: Invariant,
+        explanation: str,
+        one: Sequence[KnownEntry],
+        other: Sequence[KnownEntry],
     ) -> None:
         """Report two logs that should agree; each is given by its last entries."""
         left, right = one[-1].seen, other[-1].seen
@@ -238,8 +242,8 @@ class Ledger:
     def _side_by_side(
         self,
         invariant: Invariant,
-        left: tuple[str, Sequence[Entry]],
-        right: tuple[str, Sequence[Entry]],
+        left: tuple[str, Sequence[KnownEntry]],
+        right: tuple[str, Sequence[KnownEntry]],
     ) -> TwoLogs | None:
         """Return excerpts of two labelled logs, unless ``invariant`` has its proof already."""
         if invariant in self.findings:
@@ -261,7 +265,7 @@ class Ledger:
         around = indexes[max(place - CONTEXT, 0) : place + CONTEXT + 1]  # Indexes may leap.
         return two_logs(_shown(left[0], one), _shown(right[0], other), differs_at, *around, last)
 
-    def _log_ending_with(self, last: Sequence[Entry]) -> dict[int, Entry]:
+    def _log_ending_with(self, last: Sequence[KnownEntry]) -> dict[int, KnownEntry]:
         """Return the entries of a log by index, as far back as their terms are known."""
         log, own = {entry.index: entry for entry in last if entry.term is not None}, last[0]
         while link := self._before.get((own.index, own.term)):
@@ -269,7 +273,7 @@ class Ledger:
         return log
 
 
-def _shown(label: str, log: dict[int, Entry]) -> LabelledLog:
+def _shown(label: str, log: dict[int, KnownEntry]) -> LabelledLog:
     known = {
         index: LogEntry(index, entry.term, "" if entry.digest is None else entry.digest)
         for index, entry in log.items()
@@ -282,7 +286,7 @@ def _differ(one: object, other: object) -> bool:
     return one is not None and other is not None and one != other
 
 
-def _contradicted(known: dict[int, Entry], entry: Entry) -> Entry | None:
+def _contradicted(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry | None:
     """Return what ``known`` has at the entry's index, if that differs; else add to it."""
     first = known.setdefault(entry.index, entry)
     if first.contradicts(entry):
@@ -294,7 +298,7 @@ def _contradicted(known: dict[int, Entry], entry: Entry) -> Entry | None:
     return None
 
 
-def _different(one: Entry, other: Entry) -> str:
+def _different(one: KnownEntry, other: KnownEntry) -> str:
     said = f"different entries at index {one.index}"
     if one.term is None or other.term is None:
         return said
@@ -303,11 +307,11 @@ def _different(one: Entry, other: Entry) -> str:
     return f"{said}: one of term {one.term}, one of term {other.term}"
 
 
-def _keep_last(by_term: dict[int, Entry], term: int, entry: Entry) -> None:
+def _keep_last(by_term: dict[int, KnownEntry], term: int, entry: KnownEntry) -> None:
     if entry.index > by_term.setdefault(term, entry).index:
         by_term[term] = entry
 
 
-def _last_before(by_term: dict[int, Entry], term: int) -> Entry | None:
+def _last_before(by_term: dict[int, KnownEntry], term: int) -> KnownEntry | None:
     earlier = (entry for each, entry in by_term.items() if each < term)
     return max(earlier, key=lambda entry: entry.index, default=None)

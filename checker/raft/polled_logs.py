@@ -18,7 +18,7 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from hearsay.checker.raft.findings import Invariant
-from hearsay.checker.raft.ledger import Entry, Ledger
+from hearsay.checker.raft.ledger import KnownEntry, Ledger
 from hearsay.checker.raft.polled_life import HOLD_NS, PolledLife, Seen
 from hearsay.checker.raft.polled_statuses import leaderships
 from hearsay.checker.two_logs import two_logs
@@ -219,9 +219,9 @@ def _leaps(poll: LogPoll) -> Iterator[Leap]:
     return ((before, index) for before, index in pairwise(indexes) if index != before + 1)
 
 
-def _entry(entry: LogEntry, seen: Seen) -> Entry:
+def _entry(entry: LogEntry, seen: Seen) -> KnownEntry:
     assert not isinstance(entry.digest, bytes), "a stored digest is a number or a text"
-    return Entry(entry.index, entry.term, entry.digest, seen)
+    return KnownEntry(entry.index, entry.term, entry.digest, seen)
 
 
 def _seen(poll: LogPoll, verb: str, entries: Sequence[LogEntry]) -> Seen:

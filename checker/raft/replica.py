@@ -6,7 +6,7 @@ from collections import deque
 
 from hearsay.checker.raft.cluster import Cluster
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations, Witness, is_wiped
-from hearsay.checker.raft.ledger import Entry
+from hearsay.checker.raft.ledger import KnownEntry
 from hearsay.checker.raft.membership import Electorate
 from hearsay.checker.raft.prefix import Prefix, common, cut, holds, side_by_side
 from hearsay.histories.cluster.trace import (
@@ -423,7 +423,7 @@ class Replica:
         self._cluster.record_decision(term, prefix, here, voters=self.voters, own_disk=own_disk)
 
     def record_apply(self, event: Applied, here: Sighting) -> None:
-        entry = Entry(event.index, event.term, event.digest, here)
+        entry = KnownEntry(event.index, event.term, event.digest, here)
         self._cluster.ledger.record_apply(entry, event.result_digest)
         if event.index != self._applied + 1:
             self._report(

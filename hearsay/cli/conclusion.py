@@ -22,6 +22,7 @@ from hearsay.report.text import (
     in_rows,
     reason_lines,
     rows_of,
+    scope_lines,
 )
 from hearsay.runs.verdict_file import sentence
 
@@ -43,9 +44,11 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     if is_invalid:
         vain, said = [in_rows(line, 1, width) for line in vain], in_rows(said, 4, width)
     unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
-    proof, last = [], run.report_lines()
+    proof, last = list(scope_lines(run.verdicts)), run.report_lines()
     if not isinstance(verdict, Valid):
         last.append(f"repeat  {run.command}")
+        if is_invalid:  # ``explain`` has the whole list.
+            last[:0] = [in_rows(line, 1, width) for line in proof[:2] if len(proof) > 1]
         left = SCREEN_ROWS - rows_of(
             [*counts, *vain, *warnings, said, *unsaved, *last, *more], width
         )

@@ -20,6 +20,7 @@ from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.invariants import judge_invariants
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.shortfalls import shortfalls
+from hearsay.judging.traces import UNDECIDED, traces_of_run
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 
@@ -72,15 +73,18 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     journal = read_journal(run.journal)
     history = history_of(journal)
     inspector = inspect_run(run, record, journal.events, history)
-    traces = ask(inspector.traces, kind=Mapping, each=Sequence)
+    written = traces_of_run(run, record, journal.events)
+    traces = {**written.events(), **ask(inspector.traces, kind=Mapping, each=Sequence)}
     warnings = list(map(str, ask(inspector.warnings, kind=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
-    warnings += shortfalls(record, journal.events, history)
+    warnings += [*written.warnings, *shortfalls(record, journal.events, history)]
     verdicts = judge_all({each.name: each for each in checkers}, history, budget)
     checks = checks_of_journal(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
-    verdicts |= judge_invariants(run, journal.events)
+    verdicts |= judge_invariants(run, journal.events, written)
+    if written.steps and "raft" not in verdicts:
+        warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(

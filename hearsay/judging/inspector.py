@@ -19,6 +19,7 @@ from hearsay.histories.journal import Journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
 from hearsay.judging.messages import NO_MESSAGES, Messages
+from hearsay.judging.traces import traces_of_run
 from hearsay.loading import load
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.runs.options import RunOptions
@@ -82,7 +83,7 @@ class Inspector:
         return ()
 
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
-        """Return what Raft nodes recorded in their ``trace.jsonl``; roles and logs are drawn."""
+        """Return events of the nodes that are not in ``Node.trace``; roles and logs are drawn."""
         return {}
 
     def messages(self, moments: Sequence[int]) -> Messages:
@@ -109,7 +110,7 @@ def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[No
     """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
     record = run.read_record()
     if not run.traces():
-        return {}
+        return traces_of_run(run, record, journal.events).events()
     inspector = inspect_run(run, record, journal.events, history_of(journal))
     return ask(inspector.traces, kind=Mapping, each=Sequence)
 

@@ -11,15 +11,18 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import read_polls
 from hearsay.judging.judge import run_guarded
+from hearsay.judging.traces import NodeTraces
 from hearsay.runs.store import RunDirectory
 
 
-def judge_invariants(run: RunDirectory, events: Sequence[Event]) -> dict[str, Verdict]:
+def judge_invariants(
+    run: RunDirectory, events: Sequence[Event], traces: NodeTraces
+) -> dict[str, Verdict]:
     """Return the verdict on the invariants by its name; nothing if none could be checked.
 
     ``events`` is the journal of ``run``.  Raises ``HistoryError`` if the evidence is malformed.
     """
-    sources: list[Source] = []
+    sources: list[Source] = [traces.record]
     if run.polls.exists():
         sources.append(partial(record_polls, list(read_polls(run.polls)), events))
     verdict = run_guarded(partial(check_invariants, sources))

@@ -49,6 +49,7 @@ from hearsay.judging.check_spec import (
 from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge_all
 from hearsay.kernel_cache import use_kernel_cache
+from hearsay.library.check_traces import COMPLETE_TRACES, judge_traces
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number, not_one_of
@@ -123,7 +124,8 @@ def check(
 
     Args:
         history: The path of a file in any format that `hearsay check` reads; a stored run, by its
-            directory or its name ("latest"); a `History`; or `Op` objects or dicts.
+            directory or its name ("latest"); a directory with the traces of nodes (`n0.jsonl` ...),
+            whose invariants are checked; a `History`; or `Op` objects or dicts.
         model: The model that the history must be linearizable against: a name from
             `hearsay models`, "FILE.py:NAME", or a `Model` or its class.  The default is the
             workload of a run, or else "cas-register".
@@ -189,6 +191,15 @@ def check(
         if asked.model is None and asked.workload is None:
             asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
         source = run.journal
+    if isinstance(source, Path) and source.is_dir():
+        if asked != NOTHING_ASKED or format in FORMATS or time_unit or rename or draw:
+            raise BadInput(f"{source} holds traces; options for histories do not apply")
+        judgement = judge_traces(source, budget, are_complete=format == COMPLETE_TRACES)
+        page = source / "report.html" if report is True else report
+        judgement = replace(judgement, command=command)
+        return _with_report(judgement, page) if page else judgement
+    if format == COMPLETE_TRACES:
+        raise BadInput(f"--format: {format} needs a directory with the trace of each node")
     if isinstance(source, Path):
         name, spec = str(source), check_spec_of(asked, opening_of(source))
         read = partial(read_history, source, format=format, progress=progress.read)
@@ -211,8 +222,8 @@ def check(
 def _require_sane(
     format_: str | None, time_unit: str | None, seconds: float, staleness_max: float | None
 ) -> None:
-    if format_ is not None and format_ not in FORMATS:
-        raise BadInput(f"--format: {not_one_of(format_, FORMATS)}")
+    if format_ is not None and format_ not in (*FORMATS, COMPLETE_TRACES):
+        raise BadInput(f"--format: {not_one_of(format_, (*FORMATS, COMPLETE_TRACES))}")
     if time_unit is not None and time_unit not in UNITS:
         raise BadInput(f"--time-unit: {not_one_of(time_unit, UNITS)}")
     check_number("seconds", seconds)

@@ -14,6 +14,7 @@ from hearsay.errors import ReportError
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.files import replace_file, writing
 from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.report.text import explanation_lines
 from hearsay.runs.verdict_file import encode_verdicts, sentence, word
@@ -59,6 +60,7 @@ class Judgement:
     _title: str = "history"
     _configuration: Mapping[str, object] = field(default_factory=dict)
     _is_timed: bool = True
+    _traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
     @property
     def overall(self) -> Verdict:
@@ -142,6 +144,7 @@ class Judgement:
             self.history,
             self.verdicts,
             self.events,
+            self._traces,
             title=self._title,
             configuration=self._configuration,
             command=self.command,

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from hearsay.checker.raft.life import cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, Note
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, event_number
 from hearsay.report.data import CheckResult, ReportData
@@ -17,6 +18,7 @@ def render_history(
     history: History,
     verdicts: Mapping[str, Verdict],
     events: Sequence[Event],
+    traces: Mapping[str, Sequence[NodeEvent]],
     *,
     title: str,
     configuration: Mapping[str, object],
@@ -29,6 +31,7 @@ def render_history(
         history: The history as it was judged.
         verdicts: The verdict of each checker, by its name.
         events: The journal, if the history has one.
+        traces: The events of each node, if they were judged.
         configuration: The rows of the table that says how the history was read and judged.
         command: The command line that checks it again.
         is_timed: False if the times of the history only give an order.
@@ -44,7 +47,7 @@ def render_history(
             verdict=combine(verdicts.values()),
             checks=tuple(CheckResult(*item) for item in verdicts.items()),
             history=history,
-            cluster=cluster_life({}),
+            cluster=cluster_life(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),
             is_timed=is_timed and clock_for(history.ops[-1:]) is not event_number,
         )

@@ -31,6 +31,7 @@ from hearsay.report.payload import (
     sample_of,
     to_script_json,
 )
+from hearsay.report.text import describe_scope
 from hearsay.report.wording import elements_at_issue, visible
 from hearsay.runs.verdict_file import word
 
@@ -156,6 +157,8 @@ def _render(report: ReportData) -> str:
 def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
     """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
     match report.verdict:
+        case Valid(note=note) if not report.history.ops:
+            return f"Nothing wrong was found in {note}."
         case Valid():
             tested = format_count(len(report.history.ops), "operation")
             suffered = format_count(len(report.history.suffered), "fault")
@@ -253,6 +256,7 @@ def _environment() -> Environment:
         "hearsay.report",
         tone=word,
         remark=verdict_remark,
+        scope=describe_scope,
         sentence=_sentence,
         headline=headline_of,
         log_rows=log_rows,

@@ -33,6 +33,7 @@ FAULTS_MAX: Final = 10
 """``fault_lines`` shows at most this many faults."""
 
 _REASONS_MAX: Final = 3
+_NAMES_MAX: Final = 6
 _DETAILS_MAX: Final = 12
 _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
@@ -168,6 +169,29 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
                 yield f"{name}: inconclusive, {cause.value}: {detail}"
             case _:
                 assert_never(verdict)
+    yield from scope_lines(verdicts)
+
+
+def scope_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
+    """Yield the invariants that were checked, and the others with the evidence that they need."""
+    for verdict in verdicts.values():
+        yield from (f"  {line}" for line in describe_scope(verdict))
+
+
+def describe_scope(verdict: Verdict) -> list[str]:
+    """Return a line on the invariants that were checked, and one for each lack of evidence."""
+    if isinstance(verdict, Inconclusive) or (scope := verdict.scope) is None:
+        return []
+    if not scope.unchecked:
+        return [f"invariants checked: all {len(scope.checked)}"]
+    by_need: dict[str, list[str]] = {}
+    for name, need in scope.unchecked.items():
+        by_need.setdefault(need, []).append(name)
+    lines = [f"invariants checked: {', '.join(scope.checked)}"]
+    for need, names in sorted(by_need.items(), key=lambda each: len(each[1]) > _NAMES_MAX):
+        which = ", ".join(names) if len(names) <= _NAMES_MAX else f"{len(names)} more"
+        lines.append(f"not checked: {which}; that needs {need}")
+    return lines
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:

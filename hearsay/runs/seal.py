@@ -6,7 +6,7 @@ nothing in a trace says how many events it should have.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from hashlib import file_digest
 from pathlib import Path
 
@@ -23,12 +23,14 @@ def seal(run: RunDirectory) -> None:
         EnvironmentFailure: A file cannot be read or written.
     """
     with writing(run.path):
-        digests = {node: _digest(path) for node, path in run.traces().items()}
+        digests = {node: _digest(path) for node, path in _sealed(run).items()}
         run.seal.write_bytes(msgspec.json.encode(digests) + b"\n")
 
 
-def broken_seals(run: RunDirectory) -> Iterator[str]:
-    """Yield the nodes whose traces have changed since the run ended.
+def broken_seals(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
+    """Yield those of ``names`` whose traces have changed since the run ended.
+
+    A complete trace goes by the name of its node, a partial one by that of its file.
 
     Compare the traces with the digests that were saved at its end.  Yield nothing if none were
     saved, because the run was killed or an older version made it.
@@ -39,10 +41,14 @@ def broken_seals(run: RunDirectory) -> Iterator[str]:
     if not run.seal.exists():
         return
     sealed = read_json(run.seal, dict[str, str])
-    traces = run.traces()
-    for node, digest in sealed.items():
-        if node not in traces or _digest(traces[node]) != digest:
-            yield node
+    traces = _sealed(run)
+    for name, digest in sealed.items():
+        if name in names and (name not in traces or _digest(traces[name]) != digest):
+            yield name
+
+
+def _sealed(run: RunDirectory) -> dict[str, Path]:
+    return run.traces() | {path.name: path for path in run.partial_traces().values()}
 
 
 def _digest(path: Path) -> str:

@@ -107,6 +107,11 @@ class RunDirectory:
         """Return the path of each node's log file, omitting nodes that have none."""
         return {path.parent.name: path for path in sorted(self.nodes.glob("*/server.log"))}
 
+    def partial_traces(self) -> dict[str, Path]:
+        """Return the path of each ``Node.trace`` that was written to, by the name of its node."""
+        found = sorted(self.nodes.glob("n*.jsonl"))
+        return {path.stem: path for path in found if path.stat().st_size}
+
     def files(self) -> Iterator[os.stat_result]:
         """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""
         for folder, _, names in os.walk(self.path):

@@ -6,13 +6,15 @@ from pathlib import Path
 
 from hearsay.errors import BadInput
 from hearsay.histories.formats.source import file_of
+from hearsay.histories.formats.traces import traces_in
 
 
 def history_file(target: str, store: Path) -> Path | None:
     """Return the history file that ``target`` names, or ``None`` to treat ``target`` as a run.
 
     A directory counts as a run if it has a ``run.json``, or if the store has a run of that name.
-    For any other directory, the history file inside it is returned.
+    For any other directory, the history file inside it is returned; or the directory itself, if
+    it holds the traces of nodes.
 
     Raises:
         BadInput: ``target`` has a file extension, but does not exist.
@@ -24,4 +26,6 @@ def history_file(target: str, store: Path) -> Path | None:
     is_run = any((place / "run.json").is_file() for place in (path, store / target))
     if path.suffix and not path.exists() and not is_run:
         raise BadInput(f"{target}: no such file")
-    return file_of(path) if path.is_dir() and not is_run else None
+    if is_run or not path.is_dir():
+        return None
+    return path if traces_in(path) else file_of(path)

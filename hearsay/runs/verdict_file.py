@@ -16,6 +16,7 @@ from hearsay.checker.verdict import (
     Cause,
     Inconclusive,
     Invalid,
+    InvariantScope,
     Observations,
     Valid,
     Verdict,
@@ -49,6 +50,7 @@ class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
     anomalies: tuple[Anomaly, ...] = ()
     more: int = 0
     loss: str = ""
+    invariants: InvariantScope | None = None
 
 
 class _VerdictFile(Struct, frozen=True, kw_only=True):
@@ -115,6 +117,7 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
                 what=observed.what,
                 left_out=observed.left_out,
                 note=note,
+                invariants=verdict.scope,
             )
         case Invalid(anomalies=anomalies, note=note, more=more):
             return _Checked(
@@ -124,6 +127,7 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
                 anomalies=anomalies,
                 more=more,
                 loss=verdict.loss,
+                invariants=verdict.scope,
             )
         case Inconclusive(cause=cause, detail=detail):
             return _Checked(checker=name, verdict=word(verdict), cause=cause, detail=detail)
@@ -135,9 +139,9 @@ def _verdict(path: Path, checked: _Checked) -> Verdict:
     match checked:
         case _Checked(verdict="valid", used=used, what=what, left_out=left_out, note=note):
             observed = Observations(used=used, what=what, left_out=left_out)
-            return Valid(observed if used > 0 else UNCOUNTED, note)
+            return Valid(observed if used > 0 else UNCOUNTED, note, checked.invariants)
         case _Checked(verdict="invalid", anomalies=anomalies, note=note, more=more) if anomalies:
-            return Invalid(anomalies, note, more, checked.loss)
+            return Invalid(anomalies, note, more, checked.loss, checked.invariants)
         case _Checked(verdict="inconclusive" | "unknown", cause=Cause() as cause, detail=detail):
             return Inconclusive(cause, detail)
         case _:

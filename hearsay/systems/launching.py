@@ -7,6 +7,7 @@ import pwd
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import Final
 
 from hearsay.errors import BadInput
 from hearsay.system_under_test.processes.child import ChildProcess, Death
@@ -16,6 +17,9 @@ from hearsay.systems import launcher
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.interface.node import Node
 from hearsay.systems.supervisor.supervisor import Supervisor
+
+TRACE: Final = "HEARSAY_TRACE"
+"""The variable of a node's environment that holds ``Node.trace``."""
 
 
 def process_of(
@@ -28,7 +32,7 @@ def process_of(
     options = {
         "listens": f"{node.host}:{node.port()}",
         "directory": str(node.directory),
-        "environment": json.dumps(environment),
+        "environment": json.dumps({**environment, TRACE: str(node.trace)}),
         **({} if node.user is None else {"user": node.user}),
     }
     inherited = []

@@ -18,6 +18,7 @@ from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
+from hearsay.systems.trace_file import note_restart
 
 
 class Member:
@@ -58,6 +59,7 @@ class Member:
             return
         node = self.node
         self.node = replace(node, starts=node.starts + 1)
+        note_restart(node)
         if self.process is None:
             await self._guarded.start(node)
         else:

@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from enum import Enum
 from hashlib import blake2b
 from numbers import Integral
 from typing import Final
 
-from hearsay.histories.cluster.poll import LEADER, LogEntry, Status
+from hearsay.histories.cluster.poll import LogEntry, Status, role_of
 
 ENTRIES_MAX: Final = 100_000
 """Of a longer log only the newest entries are kept, so that a poll fits a line of its file."""
 
 _DIGEST_CHARACTERS_MAX: Final = 40
 _NUMBER_END: Final = 2**63
-
-_LEADING: Final = frozenset({LEADER, "leading", "primary", "master"})
-_ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
-"""What enumerations put before a role: "Role.LEADER", "StateLeader", "RAFT_STATE_LEADER"."""
 
 
 class WrongAnswer(Exception):
@@ -80,8 +75,7 @@ def _role(role: object) -> str:
     word = role.name if isinstance(role, Enum) else role
     if not isinstance(word, str):
         raise WrongAnswer(f'the role {role!r:.80}, not a word such as "leader" or "follower"')
-    word = _ROLE_PREFIX.sub("", word.strip().lower())
-    return LEADER if word in _LEADING else word
+    return role_of(word)
 
 
 def _digest(digest: object) -> int | str:

@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import os
 import random
+import shutil
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -48,6 +49,7 @@ from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies
 from hearsay.systems.polling import Polling
 from hearsay.systems.roles import nodes_by_role
+from hearsay.systems.trace_file import trace_file
 from hearsay.systems.user_code import logging_to
 from hearsay.wall_clock import RunClock, deadline_after, pause
 from hearsay.workloads.client_options import Contact
@@ -624,9 +626,11 @@ class SystemRunner(Linked, Machines, Operator):
         """Ask the user's ``System`` how to run or reach a node; store that as a ``Member``."""
         node = self._planned(name)
         node.directory.mkdir(parents=True)
+        self._logging.enter_context(trace_file(node))
         if overrides(self.guarded.system, "command"):
             if node.user is not None:
                 hand_over(node.directory, node.user)
+                shutil.chown(node.trace, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
             environment = self._prepare_clock(node, command)
             process = process_of(node, environment, self._died, self._supervise(node))

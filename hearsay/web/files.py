@@ -23,6 +23,7 @@ _SEEN: Final = (
     re.compile(r"[^/]+/[^/]+/(run|schedule|verdict|shrunk)\.json"),
     re.compile(r"[^/]+/[^/]+/(journal\.jsonl|report\.html|test_shrunk\.py)"),
     re.compile(r"[^/]+/[^/]+/nodes/[^/]+/(trace\.jsonl|server\.log)"),
+    re.compile(r"[^/]+/[^/]+/nodes/n\d+\.jsonl"),
     re.compile(r"campaigns/[^/]+/[^/]+/(summary|campaign)\.(html|json)"),
     re.compile(r"campaigns/[^/]+/[^/]+/(junit\.xml|records\.jsonl)"),
 )
@@ -49,6 +50,7 @@ def files_of(run: Path) -> tuple[str, ...]:
     names += ["shrunk.json", "test_shrunk.py"]
     names += sorted(path.relative_to(run).as_posix() for path in run.glob("nodes/*/server.log"))
     names += sorted(path.relative_to(run).as_posix() for path in run.glob("nodes/*/trace.jsonl"))
+    names += sorted(path.relative_to(run).as_posix() for path in run.glob("nodes/n*.jsonl"))
     return tuple(name for name in names if (run / name).is_file())
 
 

@@ -6,6 +6,7 @@ in which it was asked, and never overlap; those of different nodes are not simul
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections.abc import Sequence
 from operator import attrgetter
@@ -17,6 +18,10 @@ from hearsay.histories.op import Nanos
 
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""
+
+_LEADING: Final = frozenset({LEADER, "leading", "primary", "master"})
+_ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
+"""What enumerations put before a role: "Role.LEADER", "StateLeader", "RAFT_STATE_LEADER"."""
 
 UNANSWERED: Final = "polls are missing"
 """The words that begin a journal's note about a method that gave no answers."""
@@ -99,6 +104,12 @@ class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
 
 
 NodePoll: TypeAlias = StatusPoll | LogPoll
+
+
+def role_of(word: str) -> str:
+    """Return ``LEADER`` for any spelling, such as "StateLeader"; other roles in lower case."""
+    word = _ROLE_PREFIX.sub("", word.strip().lower())
+    return LEADER if word in _LEADING else word
 
 
 def difference(

@@ -1,8 +1,9 @@
 """The events that a consensus node records, in the order of its own steps.
 
 This is the file format between systems and the checkers of Raft's invariants.  The built-in
-nodes use these classes; any other implementation of Raft can write the lines.  Only the order
-within one node is trusted, never the clocks of different nodes.
+nodes use these classes, and so write *complete* traces; any other system may leave out kinds and
+fields (see ``partial_trace.py``).  Only the order within one node is trusted, never the
+clocks of different nodes.
 
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
 written before its effect becomes visible outside the node, and a "persisted" event only after the
@@ -56,6 +57,8 @@ class Booted(TraceEvent, frozen=True, tag="booted"):
 
 
 class TermAdopted(TraceEvent, frozen=True, tag="term_adopted"):
+    """The node's current term is ``term`` from now on."""
+
     term: int
 
 
@@ -133,6 +136,11 @@ class Committed(TraceEvent, frozen=True, tag="committed"):
 
 
 class Applied(TraceEvent, frozen=True, tag="applied"):
+    """The node applied the committed entry ``index`` of ``term`` to its state.
+
+    ``digest`` is as in ``Appended``; ``result_digest`` is a digest of the result or the new state.
+    """
+
     index: int
     term: int
     digest: int

@@ -9,6 +9,12 @@ from hearsay.histories.cluster import trace
 
 def describe_event(event: trace.NodeEvent) -> str:
     """Return an event in words, such as "appended entry 7 of term 2"."""
+    words = _describe(event)
+    # A partial trace need not give the term of an entry.
+    return words.replace(" of term 0", "") if hasattr(event, "index") else words
+
+
+def _describe(event: trace.NodeEvent) -> str:
     match event:
         case trace.Booted():
             how = ", after it lost its disk" if event.recovering else ""

@@ -53,6 +53,8 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         HistoryError: The file, the journal or a trace is malformed.
     """
     if (path := history_file(target, store)) is not None:
+        if path.is_dir():
+            raise BadInput(f"{path} holds no history, but traces; try: hearsay check {path}")
         reading = read_history(path, form_of(opening_of(path)))
         return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)
     run = RunStore(store).find(target)

@@ -26,9 +26,9 @@ def read_traces(
     files = run.traces()
     traces: dict[str, Sequence[NodeEvent]] = {}
     warnings: list[str] = []
-    changed = frozenset(broken_seals(run))
-    for number in range(record.options.nodes):
-        node = f"n{number}"
+    nodes = [f"n{number}" for number in range(record.options.nodes)]
+    changed = frozenset(broken_seals(run, nodes))
+    for node in nodes:
         if node in changed:
             warnings.append(
                 f"the trace of {node} was changed or lost after the run, so it is left out"

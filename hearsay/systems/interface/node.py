@@ -33,6 +33,9 @@ class Node:
             to each other, use ``address_of``.
         directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.
+        trace: A file to which the node may append its events, as JSON lines, so that the invariants
+            of its log are checked.  Its process finds the same path in ``$HEARSAY_TRACE``.  The
+            file is outside ``directory``, and no fault touches it.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
         prefix: The prefix of every key in this run if your system is already running
             (``System.address``); otherwise "".
@@ -63,6 +66,10 @@ class Node:
     wipes: int = field(default=0, compare=False)
     process: int | None = None
     conditions: tuple[MachineCondition, ...] = ()
+
+    @property
+    def trace(self) -> Path:
+        return self.directory.parent / f"{self.name}.jsonl"
 
     def port(self, name: str | None = None) -> int:
         """Return the number of one of the node's ports.

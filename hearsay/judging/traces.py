@@ -1,0 +1,143 @@
+"""Read the partial traces of a run or of a directory, as evidence for the invariants of a log."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.checker.raft.ledger import Ledger
+from hearsay.checker.raft.partial import record_steps
+from hearsay.checker.verdict import Observations
+from hearsay.histories.cluster.event import Event, FaultBegan, Opened
+from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
+from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, event_of
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.formats.traces import read_partial_trace
+from hearsay.histories.op import SECOND
+from hearsay.histories.quantities import join_names
+from hearsay.runs.record import RunRecord
+from hearsay.runs.seal import broken_seals
+from hearsay.runs.store import RunDirectory
+
+UNDECIDED: Final = "the traces say too little to check any invariant"
+
+_MARGIN_NS: Final = 600 * SECOND
+"""A time further than this from the run is on another clock, and is ignored."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeTraces:
+    """The arguments of ``record_steps``, and remarks on what was left out."""
+
+    steps: Mapping[str, Sequence[PartialEvent]]
+    warnings: tuple[str, ...] = ()
+    tells_restarts: bool = False
+    forgetful: Collection[str] = ()
+
+    @property
+    def is_timed(self) -> bool:
+        return any(step.at is not None for steps in self.steps.values() for step in steps)
+
+    def record(self, ledger: Ledger) -> Observations:
+        """Enter their facts in ``ledger``; this is a source for ``check_invariants``."""
+        return record_steps(
+            self.steps, ledger, tells_restarts=self.tells_restarts, forgetful=self.forgetful
+        )
+
+    def events(self) -> dict[str, Sequence[NodeEvent]]:
+        """Return the events that have a time and say enough to be shown."""
+        shown: dict[str, Sequence[NodeEvent]] = {}
+        for node, steps in self.steps.items():
+            if events := [event for step in steps if (event := event_of(step)) is not None]:
+                shown[node] = events
+        return shown
+
+
+def traces_of_run(run: RunDirectory, record: RunRecord, events: Sequence[Event]) -> NodeTraces:
+    """Read what the nodes wrote to ``Node.trace``, with times on the clock of the journal.
+
+    Raises:
+        HistoryError: A trace is malformed.
+    """
+    files = run.partial_traces()
+    nodes = [f"n{number}" for number in range(record.options.nodes)]
+    changed = [Path(name).stem for name in broken_seals(run, [f"{n}.jsonl" for n in nodes])]
+    if not files and not changed:
+        return NodeTraces(steps={})
+    end = max((event.time for event in events if not isinstance(event, Opened)), default=0)
+
+    def on_journal(at: float) -> float | None:
+        at -= record.clock_origin_ns
+        return at if -_MARGIN_NS < at < end + _MARGIN_NS else None
+
+    traces = {n: read_partial_trace(path, n) for n, path in files.items() if n not in changed}
+    lost = [
+        f"the trace of {node} was changed or lost after the run, so it is left out"
+        for node in changed
+    ]
+    silent = _silent([node for node in nodes if node not in changed], traces)
+    return NodeTraces(
+        steps=dict.fromkeys(nodes, ()) | _retimed(traces, on_journal),
+        # Hearsay has killed the nodes itself, so torn lines are no news.
+        warnings=(
+            *lost,
+            *_unused(traces),
+            *silent,
+        ),
+        tells_restarts=True,
+        # A fault of the user's own may do anything to a disk.
+        forgetful={
+            node
+            for event in events
+            if isinstance(event, FaultBegan)
+            and Effect.FORGETS in EFFECTS.get(event.kind, Effect.FORGETS)
+            for node in event.nodes or nodes
+        },
+    )
+
+
+def traces_of_files(files: Mapping[str, Path]) -> NodeTraces:
+    """Read the file of each node; times begin at the earliest one.  Raises HistoryError."""
+    traces = {node: read_partial_trace(path, node) for node, path in files.items()}
+    steps = [step for trace in traces.values() for step in trace.steps]
+    origin = min((step.at for step in steps if step.at is not None), default=0)
+    named = {str(member) for step in steps for member in step.members or step.voters or ()}
+    # Members may go by other names than their files.
+    nodes = sorted(named | traces.keys() if named & traces.keys() else traces)
+    torn = (
+        f"{trace.file}: line {line} is incomplete and was left out"
+        for trace in traces.values()
+        for line in trace.torn
+    )
+    return NodeTraces(
+        steps=dict.fromkeys(nodes, ()) | _retimed(traces, lambda at: at - origin),
+        warnings=(*torn, *_unused(traces), *_silent(nodes, traces)),
+    )
+
+
+def _retimed(
+    traces: Mapping[str, PartialTrace], time_of: Callable[[float], float | None]
+) -> dict[str, Sequence[PartialEvent]]:
+    return {
+        node: [s if s.at is None else replace(s, at=time_of(s.at)) for s in trace.steps]
+        for node, trace in traces.items()
+    }
+
+
+def _unused(traces: Mapping[str, PartialTrace]) -> Iterator[str]:
+    """Yield a remark on each unknown field, with the place where it occurs first."""
+    told: set[str] = set()
+    for trace in traces.values():
+        for field, line in trace.unused.items():
+            if field not in told:
+                told.add(field)
+                yield f"{trace.file}: line {line}: the field {field} is unknown, and was not used"
+
+
+def _silent(nodes: Sequence[str], traces: Mapping[str, PartialTrace]) -> Iterator[str]:
+    if silent := [node for node in nodes if node not in traces or not traces[node].steps]:
+        yield f"{join_names(silent)} wrote no trace"

@@ -1,0 +1,39 @@
+"""Judge a directory of traces that belongs to no run."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from hearsay.checker.base import Budget
+from hearsay.checker.raft.invariants import check_invariants, check_traces
+from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.histories.formats.traces import traces_in
+from hearsay.histories.history import History
+from hearsay.histories.journal import read_trace
+from hearsay.judging.traces import UNDECIDED, traces_of_files
+from hearsay.library.judgement import Judgement
+
+COMPLETE_TRACES: Final = "complete-traces"
+"""The ``--format`` that promises every kind of event, with every field."""
+
+
+def judge_traces(directory: Path, budget: Budget, *, are_complete: bool) -> Judgement:
+    """Judge the traces of the nodes in ``directory``.  Raises HistoryError."""
+    files = traces_in(directory)
+    traces = traces_of_files(files)
+    verdict: Verdict | None
+    if are_complete:
+        events = {node: read_trace(path).events for node, path in files.items()}
+        verdict = check_traces(events, budget=budget)
+    else:
+        verdict = check_invariants([traces.record])
+    return Judgement(
+        verdicts={"raft": verdict or Inconclusive(Cause.NOTHING_TO_CHECK, UNDECIDED)},
+        history=History(()),
+        warnings=traces.warnings,
+        _title=directory.resolve().name,
+        _configuration={"directory": str(directory), "nodes": ", ".join(files)},
+        _traces=traces.events(),
+        _is_timed=traces.is_timed,
+    )

@@ -1,0 +1,141 @@
+"""The lines of a *partial trace*: a node writes as few kinds of events and fields as it likes.
+
+The kinds and their fields are those of ``hearsay.histories.cluster.trace``.  ``trace.schema.json``
+beside this file is what ``schema`` returns.
+"""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from dataclasses import dataclass
+from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
+
+import msgspec
+from msgspec import Meta, Struct
+
+from hearsay.histories.cluster.trace import NodeEvent
+
+Count: TypeAlias = Annotated[int, Meta(ge=0)]
+Digest: TypeAlias = int | float | str
+
+_REQUIRED: Final = {
+    "term_adopted": ("term",),
+    "role_changed": ("role",),
+    "voted": ("term", "candidate"),
+    "vote_told": ("term", "candidate"),
+    "appended": ("index",),
+    "truncated": ("from_index",),
+    "committed": ("index",),
+    "applied": ("index",),
+    "answered": ("index",),
+    "snapshot_taken": ("index",),
+    "snapshot_installed": ("index",),
+}
+
+KINDS: Final[dict[str, type[NodeEvent]]] = {
+    kind.__struct_config__.tag: kind for kind in get_args(NodeEvent)
+}
+"""The class of each kind of event, by its ``type``."""
+
+
+class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One event of any kind, with ``None`` for every field that the node did not give.
+
+    ``node`` and ``line`` say where it was read.  ``at`` is in nanoseconds.
+    """
+
+    node: str = ""
+    line: int = 0
+    type: str
+    at: float | None = None
+    role: str | None = None
+    index: Count | None = None
+    from_index: Count | None = None
+    term: Count | None = None
+    leader_term: Count | None = None
+    last_index: Count | None = None
+    last_term: Count | None = None
+    commit_index: Count | None = None
+    snapshot_index: Count | None = None
+    incarnation: Count | None = None
+    digest: Digest | None = None
+    result_digest: Digest | None = None
+    log_digest: Digest | None = None
+    image_digest: Digest | None = None
+    candidate: str | int | None = None
+    vote: str | int | None = None
+    members: tuple[str | int, ...] | None = None
+    voters: tuple[str | int, ...] | None = None
+    client: str | int | None = None
+    sequence: int | None = None
+    recovering: bool | None = None
+    answered: bool | None = None
+    learned_from: str | None = None
+    source: str | None = None
+    reason: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PartialTrace:
+    """The steps of one node in its own order, and what else its ``file`` had.
+
+    Attributes:
+        torn: The numbers of the lines that a kill cut short; they are left out.
+        unused: Each field that its kind of event does not have, with the first line that gives it.
+    """
+
+    file: str
+    steps: tuple[PartialEvent, ...]
+    torn: tuple[int, ...]
+    unused: dict[str, int]
+
+
+def required_fields(kind: str) -> tuple[str, ...]:
+    """Return the fields without which an event of this ``type`` says nothing."""
+    return _REQUIRED.get(kind, ())
+
+
+def event_of(step: PartialEvent) -> NodeEvent | None:
+    """Return ``step`` as an event to show to people, or ``None`` if it says too little for that.
+
+    Digests, which are never shown, become 0.  So does the term of an entry that is not given.
+    """
+    if step.at is None:
+        return None
+    kind = KINDS[step.type]
+    fields = {name: getattr(step, name) for name in kind.__struct_fields__}
+    given = {name: value for name, value in fields.items() if value is not None}
+    blank = {"vote": None, "leader_term": None} | ({"term": 0} if "index" in fields else {})
+    hidden = {name: 0 for name in fields if name.endswith("digest")}
+    try:
+        return msgspec.convert(blank | given | hidden | {"at": int(step.at)}, kind)
+    except msgspec.ValidationError:
+        return None
+
+
+def schema() -> dict[str, Any]:
+    """Return the JSON Schema of one line."""
+    types = get_type_hints(PartialEvent, include_extras=True)
+
+    def of_field(name: str, kind: str) -> dict[str, Any]:
+        choices = msgspec.json.schema(types[name])["anyOf"]
+        names = {choice["type"] for choice in choices}
+        allowed = sorted(names - {"null"} if name in required_fields(kind) else names)
+        return dict(ChainMap(*choices)) | {"type": allowed}
+
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "One line of a node's trace",
+        "oneOf": [
+            {
+                "title": kind,
+                "description": " ".join((event.__doc__ or "").partition("\n\n")[0].split()),
+                "type": "object",
+                "properties": {"type": {"const": kind}}
+                | {name: of_field(name, kind) for name in event.__struct_fields__},
+                "required": ["type", *required_fields(kind)],
+                "additionalProperties": False,
+            }
+            for kind, event in KINDS.items()
+        ],
+    }

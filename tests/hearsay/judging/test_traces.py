@@ -1,0 +1,79 @@
+"""The events that the nodes of any system write to their traces become part of a run's verdict."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import hearsay
+from hearsay import Invalid, Node, System
+from hearsay.histories.formats.traces import read_partial_trace
+from hearsay.runs.store import RunDirectory
+from hearsay.systems.trace_file import note_restart, trace_file
+from tests.processes import ROOT
+
+
+def test_a_restart_is_marked_only_in_a_trace_that_is_used(tmp_path: Path) -> None:
+    node = Node(name="n0", ports={}, directory=tmp_path / "n0")
+    silent = replace(node, name="n1")
+    with trace_file(node), trace_file(silent):
+        node.trace.write_text('{"type": "committed", "index": 3}\n{"type": "comm')
+        note_restart(node)
+        note_restart(silent)
+    assert not silent.trace.exists()
+    trace = read_partial_trace(node.trace, "n0")
+    assert [step.type for step in trace.steps] == ["committed", "booted"]
+
+
+class Idle(hearsay.Client):
+    def call(self, call: Any) -> Any:
+        return (
+            hearsay.Ok((None,)) if isinstance(call, hearsay.Read) else hearsay.Failed("read only")
+        )
+
+    def close(self) -> None:
+        return
+
+
+class Tracing(System):
+    """Leads term 5, or ``again`` after a restart, commits 1 and 2, and leaves half a line."""
+
+    default_nodes = 1
+
+    def __init__(self, again: int) -> None:
+        self.again = again
+
+    def command(self, node: Node) -> list[str]:
+        term = self.again if node.starts else 5
+        lines = (
+            f'{{"type": "role_changed", "role": "leader", "term": {term}}}\n'
+            '{"type": "committed", "index": 1}\n{"type": "committed", "index": 2}\n{"ty'
+        )
+        server = [sys.executable, ROOT / "examples" / "server.py", node.port(), node.directory]
+        script = 'printf %s "$0" >> "$HEARSAY_TRACE"; exec "$@"'
+        return ["sh", "-c", script, lines, *map(str, server)]
+
+    def connect(self, node: Node) -> Idle:
+        del node
+        return Idle()
+
+
+@pytest.mark.live
+@pytest.mark.deep
+def test_a_term_that_a_restart_forgets_is_found_without_an_inspector(tmp_path: Path) -> None:
+    run = hearsay.run(Tracing(again=1), faults="kill", time=2, seed=1, store=tmp_path)
+    verdict = run.verdicts["raft"]
+    assert isinstance(verdict, Invalid)
+    assert [anomaly.kind for anomaly in verdict.anomalies] == ["terms never go back"]
+    assert verdict.scope is not None
+    assert "commit points never go back" in verdict.scope.checked
+
+    assert run.path is not None
+    RunDirectory(run.path).partial_traces()["n0"].write_text("")
+    again = hearsay.check(run.path, store=tmp_path)
+    assert "raft" not in again.verdicts
+    assert any("changed or lost after the run" in warning for warning in again.warnings)

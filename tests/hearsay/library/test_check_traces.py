@@ -1,0 +1,116 @@
+"""A directory of traces is judged without a run, and nothing in it is passed over in silence."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+import hearsay
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.partial_trace import schema
+from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.journal import write_trace
+from hearsay.runs.verdict_file import read_verdicts
+from tests.checker.raft.scripts import healthy
+from tests.golden_files import GoldenFiles
+from tests.processes import ROOT
+
+LEADS = '{"type": "role_changed", "role": "Leader", "term": 1}'
+BOOTS = '{"type": "booted"}'
+
+
+def write(directory: Path, *traces: str, name: str = "n{}.jsonl") -> Path:
+    for number, text in enumerate(traces):
+        path = directory / name.format(number)
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
+    return directory
+
+
+@pytest.mark.parametrize("name", ["n{}.jsonl", "n{}/trace.jsonl", "server-{}.jsonl"])
+def test_two_leaders_of_a_term_are_invalid(tmp_path: Path, name: str) -> None:
+    verdict = hearsay.check(write(tmp_path, LEADS, f"\n{LEADS}\n", name=name))
+    assert verdict.exit_code == 1
+    assert "(line 2 of its trace)" in verdict.anomalies[0].details[1]
+
+
+def test_text_json_and_report_list_what_was_checked(tmp_path: Path) -> None:
+    verdict = hearsay.check(write(tmp_path, LEADS), report=True)
+    assert verdict.report is not None
+    for text in (str(verdict), verdict.report.read_text()):
+        assert "invariants checked: election safety" in text
+        assert "not checked: log matching; that needs entries" in text
+    (tmp_path / "verdict.json").write_text(verdict.to_json())
+    assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
+
+
+@pytest.mark.parametrize("text", ["", BOOTS])
+def test_traces_that_decide_nothing_are_inconclusive(tmp_path: Path, text: str) -> None:
+    assert hearsay.check(write(tmp_path, text, text)).exit_code == 3
+
+
+def test_digests_are_equal_as_numbers_and_as_text(tmp_path: Path) -> None:
+    lines = [json.dumps({"type": "applied", "index": 1, "digest": d}) for d in (-7, -7.0, "-7", 8)]
+    assert hearsay.check(write(tmp_path, *lines[:3]))
+    assert hearsay.check(write(tmp_path, *lines)).exit_code == 1
+
+
+@pytest.mark.parametrize("gap", ["", "\n", "\0\0\0"])
+@pytest.mark.parametrize("restart", ["", f"{BOOTS}\n"])
+def test_a_line_torn_anywhere_is_named_and_the_rest_is_read(
+    tmp_path: Path, gap: str, restart: str
+) -> None:
+    line = '{"type": "applied", "index": 12, "digest": "{\\"a\\": 1}", "at": 1.5, "term": null}'
+    for length in range(1, len(line), 3):
+        verdict = hearsay.check(write(tmp_path, f"{line[:length]}{gap}{restart}{LEADS}\n", LEADS))
+        assert verdict.exit_code == 1
+        assert verdict.warnings == (f"{tmp_path}/n0.jsonl: line 1 is incomplete and was left out",)
+
+
+@pytest.mark.parametrize(
+    ("line", "problem"),
+    [
+        ("elected!", "not JSON"),
+        ("[1]", "Expected `object`"),
+        ('{"type": "appended", "ind', "not JSON: the line is cut short"),
+        ('{"index": 1}', "field 'type': is missing"),
+        ('{"type": "aplied"}', "field 'type': 'aplied' is no kind of event"),
+        ('{"type": "applied"}', "field 'index': is missing"),
+        ('{"type": "applied", "index": "1"}', "field 'index': Expected `int"),
+        ('{"type": "applied", "index": 1, "term": -1}', "field 'term': Expected `int` >= 0"),
+    ],
+)
+def test_a_bad_line_is_refused_with_its_place(tmp_path: Path, line: str, problem: str) -> None:
+    with pytest.raises(MalformedHistory, match=f"n0.jsonl: line 2: {problem}"):
+        hearsay.check(write(tmp_path, f"{BOOTS}\n{line}\n{LEADS}\n"))
+
+
+def test_an_unknown_field_and_a_member_without_a_trace_are_named(tmp_path: Path) -> None:
+    boots = '{"type": "booted", "members": ["n0", "n1"], "trem": 1}'
+    assert hearsay.check(write(tmp_path, f"{boots}\n{LEADS}")).warnings == (
+        f"{tmp_path}/n0.jsonl: line 1: the field 'trem' of booted is unknown, and was not used",
+        "n1 wrote no trace",
+    )
+
+
+def test_options_for_histories_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(BadInput, match="do not apply"):
+        hearsay.check(write(tmp_path, LEADS), model="register")
+
+
+def test_only_complete_traces_prove_something_by_an_absent_event(tmp_path: Path) -> None:
+    nodes = healthy()
+    nodes[0].append(1)
+    nodes[0].commit_to(4, leads=True)
+    for node in nodes:
+        write_trace(tmp_path / f"{node.name}.jsonl", node.events)
+    assert hearsay.check(tmp_path, report=True).no_report == ""
+    assert hearsay.check(tmp_path)
+    assert hearsay.check(tmp_path, format="complete-traces").anomalies[0].kind == "commit rule"
+
+
+def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
+    path = ROOT / "histories" / "cluster" / "trace.schema.json"
+    golden.check(path, json.dumps(schema(), indent=1) + "\n")
