@@ -60,21 +60,21 @@ class Invariant(Enum):
 
 
 NEEDS: Final = {
-    Invariant.ELECTION_SAFETY: "roles with terms (status, or role_changed events)",
-    Invariant.TERMS: "terms (status, or events that have them)",
-    Invariant.DETERMINISM: "applied indexes with digests (status, or applied events with results)",
-    Invariant.LOG_MATCHING: "entries with terms (log, or appended events)",
+    Invariant.ELECTION_SAFETY: "roles with terms, by status or role_changed events",
+    Invariant.TERMS: "a leader's terms, by status or role_changed events",
+    Invariant.DETERMINISM: "digests of states, by status or applied events",
+    Invariant.LOG_MATCHING: "entries with terms, by log or appended events",
     **dict.fromkeys(
         (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT),
-        "entries and commits (log and status, or appended and committed events)",
+        "log and commit index, or committed events and one appended event for each entry",
     ),
     Invariant.STATE_MACHINE_SAFETY: "applied events with digests",
+    Invariant.APPLIED_COMMITTED: "appended and applied events with digests",
     Invariant.ONE_VOTE: "vote_told events",
     Invariant.COMMIT_POINTS: "booted and committed events",
     Invariant.LEADER_APPEND_ONLY: "booted, role_changed, appended and truncated events",
-    Invariant.APPLIED_COMMITTED: "appended and applied events with digests",
 }
-"""The least evidence that decides each invariant; the others need ``COMPLETE``."""
+"""The least evidence for each invariant, the cheapest first; the others need ``COMPLETE``."""
 
 COMPLETE: Final = "complete traces"
 
@@ -208,7 +208,9 @@ class Violations:
         return InvariantScope(
             checked=tuple(each.kind for each in Invariant if each in checked),
             unchecked={
-                each.kind: NEEDS.get(each, COMPLETE) for each in Invariant if each not in checked
+                each.kind: NEEDS.get(each, COMPLETE)
+                for each in (*NEEDS, *Invariant)
+                if each not in checked
             },
         )
 

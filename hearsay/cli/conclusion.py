@@ -47,8 +47,8 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     proof, last = list(scope_lines(run.verdicts)), run.report_lines()
     if not isinstance(verdict, Valid):
         last.append(f"repeat  {run.command}")
-        if is_invalid:  # ``explain`` has the whole list.
-            last[:0] = [in_rows(line, 1, width) for line in proof[:2] if len(proof) > 1]
+        if is_invalid and len(proof) > 1:  # Some were not checked; ``explain`` has the whole list.
+            last[:0] = [in_rows(line, 1, width) for line in proof]
         left = SCREEN_ROWS - rows_of(
             [*counts, *vain, *warnings, said, *unsaved, *last, *more], width
         )

@@ -179,7 +179,7 @@ def scope_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
 
 
 def describe_scope(verdict: Verdict) -> list[str]:
-    """Return a line on the invariants that were checked, and one for each lack of evidence."""
+    """Return a line on the invariants that were checked, and one on what the others need."""
     if isinstance(verdict, Inconclusive) or (scope := verdict.scope) is None:
         return []
     if not scope.unchecked:
@@ -187,11 +187,11 @@ def describe_scope(verdict: Verdict) -> list[str]:
     by_need: dict[str, list[str]] = {}
     for name, need in scope.unchecked.items():
         by_need.setdefault(need, []).append(name)
-    lines = [f"invariants checked: {', '.join(scope.checked)}"]
-    for need, names in sorted(by_need.items(), key=lambda each: len(each[1]) > _NAMES_MAX):
-        which = ", ".join(names) if len(names) <= _NAMES_MAX else f"{len(names)} more"
-        lines.append(f"not checked: {which}; that needs {need}")
-    return lines
+    lacks = (
+        f"{', '.join(names) if len(names) <= _NAMES_MAX else f'{len(names)} more'} (needs {need})"
+        for need, names in by_need.items()
+    )
+    return [f"invariants checked: {', '.join(scope.checked)}", f"not checked: {'; '.join(lacks)}"]
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:

@@ -41,7 +41,7 @@ def test_text_json_and_report_list_what_was_checked(tmp_path: Path) -> None:
     assert verdict.report is not None
     for text in (str(verdict), verdict.report.read_text()):
         assert "invariants checked: election safety" in text
-        assert "not checked: log matching; that needs entries" in text
+        assert "log matching (needs entries" in text
     (tmp_path / "verdict.json").write_text(verdict.to_json())
     assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
 
