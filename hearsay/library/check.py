@@ -142,7 +142,8 @@ def check(
             several.
         sequential_keys: Assume that each register in transactions is sequentially consistent.
         linearizable_keys: Assume that each register in transactions is linearizable.
-        format: The format of the file; by default it is detected.
+        format: The format of the file; by default it is detected.  For a directory of traces,
+            "complete-traces" promises that they have every event with every field.
         time_unit: The unit of the times: "s", "ms", "us" or "ns"; by default it is guessed.
         rename: Names of calls in the history, each with the name to read it as.
         jobs: Search this many keys in parallel.

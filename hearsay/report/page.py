@@ -157,7 +157,7 @@ def _render(report: ReportData) -> str:
 def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
     """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
     match report.verdict:
-        case Valid(note=note) if not report.history.ops:
+        case Valid(note=note) if [check.name for check in report.checks] == ["raft"]:
             return f"Nothing wrong was found in {note}."
         case Valid():
             tested = format_count(len(report.history.ops), "operation")
