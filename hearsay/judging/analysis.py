@@ -83,7 +83,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     checks = checks_of_journal(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= judge_invariants(run, journal.events, written)
-    if written.steps and "raft" not in verdicts:
+    if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict

@@ -23,7 +23,7 @@ from hearsay.runs.record import RunRecord
 from hearsay.runs.seal import broken_seals
 from hearsay.runs.store import RunDirectory
 
-UNDECIDED: Final = "the traces say too little to check any invariant"
+UNDECIDED: Final = "the nodes say too little to check any invariant"
 
 _MARGIN_NS: Final = 600 * SECOND
 """A time further than this from the run is on another clock, and is ignored."""

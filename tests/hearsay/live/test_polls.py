@@ -25,8 +25,12 @@ class Forked(SetsOnDisk):
         return [LogEntry(1, 1, node.starts)]
 
 
-class Forgetful(SetsOnDisk):
-    def status(self, node: Node) -> None:
+class Taciturn(SetsOnDisk):
+    def status(self, node: Node) -> Status:
+        del node
+        return Status()
+
+    def log(self, node: Node) -> None:
         del node
 
 
@@ -42,7 +46,8 @@ def test_polls_of_each_life_are_judged_again_from_the_files(tmp_path: Path) -> N
     assert hearsay.check(done.directory.path).sentence == done.sentence
 
 
-def test_run_warns_of_a_method_that_never_answered(tmp_path: Path) -> None:
-    done = hearsay.run(Forgetful, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
+def test_run_warns_of_methods_that_say_nothing_or_too_little(tmp_path: Path) -> None:
+    done = hearsay.run(Taciturn, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
     assert "raft" not in done.verdicts
-    assert any("status() never answered" in line for line in done.warnings)
+    assert any("log() never answered" in line for line in done.warnings)
+    assert any("too little to check" in line for line in done.warnings)
