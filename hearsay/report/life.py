@@ -1,8 +1,8 @@
 """Piece together the life of each node of any system, from the best record of each fact.
 
-Starts and ends come from the node's trace, else from the harness's observations, else from the
+Starts and ends come from the harness's observations, else from the node's trace, else from the
 journal.  Roles come from the trace, else from polls, else from ``System.leader``.  Terms and commit
-indexes come from the trace, else from polls.
+indexes come from the trace or from polls, whichever tells more.
 """
 
 from __future__ import annotations
@@ -10,10 +10,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Final, TypeVar
 
-from hearsay.checker.raft.life import POINTS_MAX, Boot, ClusterLife, End, Leadership, Point, thin
+from hearsay.checker.raft.life import (
+    FOLLOWER,
+    POINTS_MAX,
+    Boot,
+    ClusterLife,
+    End,
+    Leadership,
+    Point,
+    thin,
+)
 from hearsay.histories.cluster.event import Event, NodeDied
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
@@ -44,36 +53,35 @@ def life_of(
     deaths = [event for event in events if isinstance(event, NodeDied)]
     statuses = [poll for poll in polls if isinstance(poll, StatusPoll)]
     named = [each for each in observations if isinstance(each, Leading)]
-    boots, ends, leaderships = list(traced.boots), list(traced.ends), list(traced.leaderships)
+    boots, ends, leaderships = list[Boot](), list[End](), list(traced.leaderships)
     roles, terms, commits = dict(traced.roles), dict(traced.terms), dict(traced.commit_points)
-    for node in nodes:
+    for node in dict.fromkeys([*nodes, *traced.terms]):
+        booted = [boot for boot in traced.boots if boot.node == node]
+        ended = [end for end in traced.ends if end.node == node]
         blows = [fault for fault in faults if _ends(fault, node)]
         died = [End(node=node, at=d.time, reason=d.status) for d in deaths if d.node == node]
-        if starts := [boot.at for boot in traced.boots if boot.node == node]:
-            # A node that dies leaves no word, and its trace shows that only by the next start.
-            if not any(end.node == node and end.at >= starts[-1] for end in ends):
-                ends += [end for end in died if end.at >= starts[-1]][:1]
-        else:
-            lives = list(_observed(node, observations, blows, died))
-            lives = lives or list(_journaled(node, blows, died))
-            starts = [start for start, _ in lives]
-            boots += [
-                Boot(node=node, at=at, incarnation=number, term=NO_TERM)
-                for number, at in enumerate(starts, start=1)
-            ]
-            ends = [end for end in ends if end.node != node] + [end for _, end in lives if end]
+        lives = list(_observed(node, observations, blows, [*ended, *died]))
+        if not lives and not booted:
+            lives = list(_journaled(node, blows, died))
+        starts = [start for start, _ in lives]
+        boots += [
+            Boot(node=node, at=at, incarnation=number, term=NO_TERM)
+            for number, at in enumerate(starts, start=1)
+        ] or booted
+        ends += [end for _, end in lives if end] if lives else ended
+
         said = [(poll.answered, poll.status) for poll in statuses if poll.node == node]
-        terms[node] = terms.get(node) or _steps((at, _drawable(it.term)) for at, it in said)
-        commits[node] = commits.get(node) or _steps(
-            (at, _drawable(it.commit_index)) for at, it in said
-        )
-        if not roles.get(node):
-            told: list[tuple[int, str]] = [(at, it.role) for at, it in said if it.role]
-            if told:
-                told += [(at, NO_ROLE) for at in starts]
-            else:
-                told = [(it.time, LEADER if it.node == node else NO_ROLE) for it in named]
-            roles[node] = _steps(sorted(told, key=lambda each: each[0]))
+        terms[node] = _fuller(terms.get(node, ()), ((at, it.term) for at, it in said))
+        commits[node] = _fuller(commits.get(node, ()), ((at, it.commit_index) for at, it in said))
+        told: list[tuple[int, str]] = [(at, it.role) for at, it in said if it.role]
+        if traced.leaderships or not (told or named):
+            told = [(boot.at, FOLLOWER) for boot in booted]
+            told += [(role.at, role.value) for role in roles.get(node, ())]
+        elif not told:
+            starts = []  # ``System.leader`` is recorded only when its answer changes.
+            told = [(it.time, LEADER if it.node == node else NO_ROLE) for it in named]
+        roles[node] = _steps(sorted([(at, NO_ROLE) for at in starts] + told, key=itemgetter(0)))
+        if not traced.leaderships:
             leaderships += _leaderships(node, roles[node])
     return replace(
         traced,
@@ -81,7 +89,7 @@ def life_of(
         boots=tuple(sorted(boots, key=_AT)),
         ends=tuple(sorted(ends, key=_AT)),
         roles=roles,
-        terms={node: terms[node] for node in dict.fromkeys([*nodes, *terms])},
+        terms=terms,
         commit_points=commits,
     )
 
@@ -96,11 +104,11 @@ def _ends(fault: FaultWindow, node: str) -> bool:
 def _observed(
     node: str, observations: Iterable[Observation], blows: Sequence[FaultWindow], died: list[End]
 ) -> Iterator[tuple[int, End | None]]:
-    """Yield the start and the end of each process; the journal says why it ended."""
+    """Yield the start and the end of each process; ``died`` and ``blows`` say why it ended."""
     times = [it.time for it in observations if isinstance(it, Up | Down) and it.node == node]
     for place in range(0, len(times), 2):
         start, end, again = (*times[place : place + 3], FOREVER, FOREVER)[:3]
-        reasons = [death.reason for death in died if start <= death.at < again]
+        reasons = [death.reason for death in died if death.reason and start <= death.at < again]
         reasons += [fault.kind for fault in blows if end <= fault.ended and fault.began < again]
         reason = (*reasons, "its process ended")[0]
         yield start, None if end == FOREVER else End(node=node, at=end, reason=reason)
@@ -120,16 +128,18 @@ def _journaled(
         yield start, None
 
 
-def _drawable(number: int | None) -> int | None:
-    """Return ``number``, unless it is too large for JavaScript."""
-    return number if number is not None and abs(number) < 2**52 else None
+def _fuller(
+    traced: tuple[Point[int], ...], polled: Iterable[tuple[int, int | None]]
+) -> tuple[Point[int], ...]:
+    """Return the series that has more changes; numbers too large for JavaScript are left out."""
+    return max(traced, _steps((at, n) for at, n in polled if n is not None and n < 2**52), key=len)
 
 
-def _steps(values: Iterable[tuple[int, T | None]]) -> tuple[Point[T], ...]:
-    """Return the changes among the values that are known."""
+def _steps(values: Iterable[tuple[int, T]]) -> tuple[Point[T], ...]:
+    """Return the changes among ``values``."""
     points: list[Point[T]] = []
     for at, value in values:
-        if value is not None and (not points or points[-1].value != value):
+        if not points or points[-1].value != value:
             points.append(Point(at, value))
     return thin(points, POINTS_MAX)
 

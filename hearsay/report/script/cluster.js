@@ -121,7 +121,7 @@ export function drawLife(context, shown, width, place, top) {
   context.textBaseline = "middle";
   eachStretch(place, shown, width, ({ life, role, term }, left, right) => {
     const isLeader = role === "leader", isUp = life === "running", isPlain = !isLeader && !role.includes("candidate");
-    context.fillStyle = !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
+    context.fillStyle = life === "paused" ? tinted("pause", 0.3) : !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
     context.fillRect(left, top, right - left - 0.5, BAND);
     if (!isUp) {
       context.lineWidth = 1;

@@ -8,6 +8,7 @@ from hearsay.checker.raft.life import ClusterLife, Point, cluster_life
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
+from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
 from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import pair
 from hearsay.report.life import NO_ROLE, life_of
@@ -30,14 +31,18 @@ EVENTS = (
 )
 
 
-def life(observations: Sequence[Observation], *statuses: tuple[int, Status]) -> ClusterLife:
+def life(
+    observations: Sequence[Observation],
+    *statuses: tuple[int, Status],
+    trace: Sequence[NodeEvent] = (),
+) -> ClusterLife:
     polls = [
         StatusPoll(node="n0", life=1, asked=Nanos(at), answered=Nanos(at), status=status)
         for at, status in statuses
     ]
     return life_of(
         ("n0", "n1"),
-        cluster_life({}),
+        cluster_life({"n0": trace}),
         events=EVENTS,
         faults=pair(EVENTS).faults,
         polls=polls,
@@ -71,7 +76,13 @@ def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() ->
     assert [led.node for led in cluster.leaderships] == ["n0", "n1"]
 
 
-def test_a_polled_role_comes_first_and_does_not_outlive_the_process() -> None:
+def test_a_trace_of_roles_alone_comes_first_and_gets_its_outages_from_the_journal() -> None:
+    cluster = life((), (3, Status(role="follower")), trace=[RoleChanged(2, "leader", 1)])
+    assert cluster.roles["n0"] == (Point(0, NO_ROLE), Point(2, "leader"), Point(20, NO_ROLE))
+    assert outages(cluster) == outages(life(()))
+
+
+def test_a_polled_role_beats_the_named_leader_and_does_not_outlive_the_process() -> None:
     leads = Status(role="leader", term=1, commit_index=2**63)
     cluster = life([Leading(Nanos(1), "n1")], (3, leads), (5, leads), (25, leads))
     roles = [(point.at, point.value) for point in cluster.roles["n0"]]
