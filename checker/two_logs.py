@@ -43,7 +43,7 @@ class TwoLogs:
     differs_at: int
 
 
-class Entry(Protocol):
+class AnyEntry(Protocol):
     """An entry of a log, however a checker keeps it."""
 
     @property
@@ -53,7 +53,7 @@ class Entry(Protocol):
     def digest(self) -> int | str | bytes | None: ...
 
 
-LabelledLog: TypeAlias = tuple[str, Callable[[int], Entry | None]]
+LabelledLog: TypeAlias = tuple[str, Callable[[int], AnyEntry | None]]
 """A log's label, and a function from an index to its entry, or to ``None`` if none is known."""
 
 
@@ -64,7 +64,7 @@ def two_logs(left: LabelledLog, right: LabelledLog, differs_at: int, *also: int)
     """
     indices = sorted({*range(differs_at - CONTEXT, differs_at + CONTEXT + 1), *also})
 
-    def excerpt(label: str, entry_at: Callable[[int], Entry | None]) -> LogExcerpt:
+    def excerpt(label: str, entry_at: Callable[[int], AnyEntry | None]) -> LogExcerpt:
         found = ((index, entry_at(index)) for index in indices)
         shown = (ShownEntry(i, e.term, _printed(e.digest)) for i, e in found if e is not None)
         return LogExcerpt(label, tuple(shown))

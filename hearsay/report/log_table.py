@@ -13,7 +13,7 @@ _DIGEST_MAX: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Cell:
+class LogCell:
     """One entry in words: "term 3" and "5fa1c0de"; both are empty if it is not shown."""
 
     term: str = ""
@@ -32,8 +32,8 @@ class LogRow:
     """
 
     index: str
-    left: Cell = Cell()
-    right: Cell = Cell()
+    left: LogCell = LogCell()
+    right: LogCell = LogCell()
     remark: str = ""
     is_marked: bool = False
 
@@ -70,16 +70,16 @@ def log_lines(logs: TwoLogs) -> list[str]:
     ]
 
 
-def _cell(entry: ShownEntry | None, beside: ShownEntry | None, *, is_marked: bool) -> Cell:
+def _cell(entry: ShownEntry | None, beside: ShownEntry | None, *, is_marked: bool) -> LogCell:
     if entry is None:
-        return Cell("no entry", is_absent=True) if is_marked else Cell()
+        return LogCell("no entry", is_absent=True) if is_marked else LogCell()
     digest, start = entry.digest, 0
     if beside is not None and beside.digest != digest:
         # Digests that begin alike must not look equal once they are cut.
         shared = len(commonprefix((digest, beside.digest)))  # noqa: RUF071  These are no paths.
         start = shared - _DIGEST_MAX // 2 if shared >= _DIGEST_MAX else 0
     end = start + _DIGEST_MAX
-    return Cell(f"term {entry.term}", f"{'…' * bool(start)}{digest[start:end]}")
+    return LogCell(f"term {entry.term}", f"{'…' * bool(start)}{digest[start:end]}")
 
 
 def _compare(one: ShownEntry | None, other: ShownEntry | None) -> str:

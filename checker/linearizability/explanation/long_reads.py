@@ -25,7 +25,7 @@ Proof: TypeAlias = tuple[Explanation, Sequence[Op]]
 
 
 def tell_of_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> Proof | None:
-    """Explain the first long read among the ``ops`` of one list or set that has a plain flaw.
+    """Explain the first read with a plain flaw among the ``ops`` of one list or set, if it is long.
 
     ``may_repeat`` is true if a read of the set may list an element twice.  Cost: O(n log n + size
     of the answers), plus the number of elements for each read of a set with removals.
@@ -34,18 +34,17 @@ def tell_of_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> 
     longest: tuple[Op, list[str]] | None = None
     for read in sorted(ops, key=lambda op: op.completed):
         match read:
-            case Op(call=Read(), outcome=Ok(values=(tuple() as value,))) if len(value) > WHOLE_MAX:
+            case Op(call=Read(), outcome=Ok(values=(tuple() as value,))):
                 seen = list(map(describe_value, value))
             case _:
                 continue
-        if proof := next(changes.wrong_elements(read, seen), None):
-            return proof
-        if not may_repeat and (repeated := tell_of_repeated(ops, read)):
-            return repeated[0], (*repeated[1], read)
-        if not is_list:
-            continue
-        if proof := changes.wrong_order(read, seen) or (longest and _fork(*longest, read, seen)):
-            return proof
+        proof = next(changes.wrong_elements(read, seen), None)
+        if not proof and not may_repeat:
+            proof = changes.wrong_count(read, seen, is_list=is_list)
+        if not proof and is_list:
+            proof = changes.wrong_order(read, seen) or (longest and _fork(*longest, read, seen))
+        if proof:
+            return proof if len(seen) > WHOLE_MAX else None
         if longest is None or len(seen) > len(longest[1]):
             longest = read, seen
     return None
@@ -100,13 +99,20 @@ class _Changes:
             return _shows("Failed write took effect", read, element, why, *refused)
         return _shows("Unexpected element", read, element, "nobody ever tried to add it")
 
+    def wrong_count(self, read: Op, seen: Sequence[str], *, is_list: bool) -> Proof | None:
+        """Return a proof that ``read`` shows an element more often than it can be there."""
+        for element, times in Counter(seen).items():
+            adds = self._added[element]
+            if times > (len(adds) if is_list else 1) and (told := tell_of_repeated(adds, read)):
+                return told[0], (*adds, read)
+        return None
+
     def wrong_order(self, read: Op, seen: Sequence[str]) -> Proof | None:
         """Return a proof that the list has an element before one whose append had ended earlier."""
         newest: tuple[str, Op] | None = None
-        times = Counter(seen)
         for element in seen:
             add, *others = self._added[element]
-            if others or times[element] > 1:
+            if others:
                 continue
             if newest and add.completed < newest[1].invoked and isinstance(add.outcome, Ok):
                 first, later = newest

@@ -78,6 +78,13 @@ def test_lawful_long_reads_are_not_blamed_for_a_later_wrong_answer() -> None:
     assert verdict.anomalies[0].culprit == history.ops[-1].index
 
 
+def test_a_wrong_short_read_is_blamed_before_a_later_long_one() -> None:
+    history = _history("append", (_read([101, 100], 203), _read([101, 100, *ALL[2:]])))
+    verdict = check(history, AppendList())
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].culprit == next(op.index for op in history.ops if op.process == 9)
+
+
 @pytest.mark.parametrize(
     ("seen", "said"),
     [
