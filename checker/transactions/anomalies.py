@@ -349,11 +349,12 @@ class _Reads:
         headline = f"{self._words.processes(rows[0])}{sentence.removeprefix('T1')}"
         if len(rows) > 1:
             headline = headline.replace(" but T2", f" but {self._words.processes(rows[1])}", 1)
+        keys = {int(self._columns.key[m])}
         return Finding(
             kind=kind,
             txns=rows,
             sentence=sentence,
-            details=tuple(self._words.name_transactions(rows, {int(self._columns.key[m])})),
+            details=tuple(self._words.name_transactions(rows, keys, versions)),
             headline=headline,
             elements=tuple(map(self._words.value, versions)),
         )

@@ -35,10 +35,11 @@ class Words:
         self._columns: TxnColumns = inferred.columns
         self._lists = lists
 
-    def txn(self, row: int, keys: Container[int] | None = None) -> str:
+    def txn(self, row: int, keys: Container[int] | None = None, about: Container[int] = ()) -> str:
         """Describe a transaction, and add its outcome if that is failed or unknown.
 
-        If ``keys`` is given, a long transaction is cut down to its steps on those keys.
+        If ``keys`` is given, a long transaction is cut down to its steps on those keys.  A long
+        list is shown around the first of the versions ``about`` that it has, or else at its end.
 
         Example: ``append x 3; read y -> [1 2]``.
         """
@@ -46,17 +47,19 @@ class Words:
         shown: Sequence[int] = every
         if keys is not None and len(every) > _STEPS_SHOWN:
             shown = [m for m in every if int(columns.key[m]) in keys]
-        steps = "; ".join(self._micro(m, row) for m in shown)
+        steps = "; ".join(self._micro(m, row, about) for m in shown)
         if len(shown) < len(every):
             steps += f"{'; ' if shown else ''}... ({len(every) - len(shown)} steps on other keys)"
         if columns.outcome[row] == OK:
             return steps
         return f"{steps} ({'failed' if columns.outcome[row] == FAILED else 'unknown'})"
 
-    def label(self, row: int, keys: Container[int] | None = None) -> str:
+    def label(
+        self, row: int, keys: Container[int] | None = None, about: Container[int] = ()
+    ) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
-        return f"op {op}, process {process}: {self.txn(row, keys)}"
+        return f"op {op}, process {process}: {self.txn(row, keys, about)}"
 
     def processes(self, *rows: int) -> str:
         """Name the processes of transactions: ``process 3``, ``processes 0, 3 and 1``."""
@@ -66,17 +69,16 @@ class Words:
     def micro_of(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
 
-    def _micro(self, m: int, row: int) -> str:
+    def _micro(self, m: int, row: int, about: Container[int]) -> str:
         columns = self._columns
         key = describe_key(columns.keys[columns.key[m]])
         if columns.f[m] != READ:
             verb = "append" if self._lists else "write"
             return f"{verb} {key} {self.value(int(columns.argument[m]))}"
-        return (
-            f"read {key} -> {self.describe_read(m)}"
-            if columns.outcome[row] == OK
-            else f"read {key}"
-        )
+        if columns.outcome[row] != OK:
+            return f"read {key}"
+        up_to = next((v for v in self.seen_by(m)[:-_LIST_SHOWN] if v in about), None)
+        return f"read {key} -> {self.describe_read(m, up_to)}"
 
     def key(self, key: int) -> str:
         """Return a key's name for use in a sentence: "x", but "key 3", lest 3 look like a value."""
@@ -283,14 +285,14 @@ class Words:
         return any(self.last_seen(m) == version for m in self.every_read(row, key))
 
     def name_transactions(
-        self, rows: Iterable[int], keys: Container[int] | None = None
+        self, rows: Iterable[int], keys: Container[int] | None = None, about: Container[int] = ()
     ) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 
-        For long transactions, show only the steps on ``keys``, if these are given.
+        ``keys`` and ``about`` say what to show of long transactions and lists; see ``txn``.
         """
         for number, row in enumerate(rows, start=1):
-            yield f"T{number} = {self.label(row, keys)}"
+            yield f"T{number} = {self.label(row, keys, about)}"
 
     def cycle(self, steps: Sequence[Step]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""

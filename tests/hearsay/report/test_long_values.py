@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.sets import SetModel
+from hearsay.checker.transactions.check import check as check_transactions
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.abridging import abridge, describe_difference
 from hearsay.histories.history import History
@@ -83,6 +86,24 @@ def test_a_wrong_short_read_is_blamed_before_a_later_long_one() -> None:
     verdict = check(history, AppendList())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].culprit == next(op.index for op in history.ops if op.process == 9)
+
+
+def test_transactions_that_disagree_on_a_long_list_are_shown_where_they_do() -> None:
+    verdict = check_transactions(_history("append", (_read(ALL), _read(SWAPPED, 800))))
+    assert isinstance(verdict, Invalid)
+    (anomaly,) = (each for each in verdict.anomalies if each.kind == "incompatible-order")
+    assert anomaly.explanation.endswith("position 11, with 111 and 110")
+    assert "109 111 110" in anomaly.details[0]
+    assert "109 110 111" in anomaly.details[1]
+
+
+def test_a_log_is_shown_around_the_entry_in_which_two_reads_differ() -> None:
+    batches = (f"0: txn {{ append k {each} }} [{2 * each}, {2 * each + 1}]" for each in ALL)
+    history = parse_history("\n".join((*batches, _read([0, *ALL]), _read([0, *SWAPPED], 800))))
+    text = "\n".join(explanation_lines({"log": LogChecker().check(history, Budget())}, history))
+    assert "110 in one, 111 in the other" in text
+    assert "109, 111, 110, 112" in text
+    assert "124, 125" not in text
 
 
 @pytest.mark.parametrize(
