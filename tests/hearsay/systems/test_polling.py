@@ -20,6 +20,7 @@ from hearsay.systems import polling
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.member import Member
 from hearsay.systems.polling import HANGING_MAX, Polling
+from hearsay.wall_clock import pause
 
 HERE = Path(__file__).name
 DEADLINE_S = 60
@@ -63,8 +64,8 @@ async def polled(**methods: Any) -> AsyncIterator[Cluster]:
 
 async def until(holds: Callable[[], object]) -> None:
     async with asyncio.timeout(DEADLINE_S):
-        while not holds():  # noqa: ASYNC110  The conditions are of many kinds.
-            await asyncio.sleep(0)
+        while not holds():
+            await pause(0.001)
 
 
 def plain_log(_: Node) -> Iterator[tuple[int, int, bytes]]:
