@@ -49,7 +49,6 @@ from hearsay.judging.check_spec import (
 from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge_all
 from hearsay.kernel_cache import use_kernel_cache
-from hearsay.library.check_traces import COMPLETE_TRACES, judge_traces
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number, not_one_of
@@ -58,6 +57,9 @@ from hearsay.runs.target import history_file
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
+
+COMPLETE_TRACES: Final = "complete-traces"
+"""The ``--format`` that promises every kind of event, with every field."""
 
 _NO_REGISTER: Final = (
     "this is not the history of a register: name a model with --model, or a workload with "
@@ -193,6 +195,8 @@ def check(
             asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
         source = run.journal
     if isinstance(source, Path) and source.is_dir():
+        from hearsay.library.check_traces import judge_traces
+
         if asked != NOTHING_ASKED or format in FORMATS or time_unit or rename or draw:
             raise BadInput(f"{source} holds traces; options for histories do not apply")
         judgement = judge_traces(source, budget, are_complete=format == COMPLETE_TRACES)

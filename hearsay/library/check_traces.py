@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_invariants, check_traces
@@ -13,9 +12,6 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_trace
 from hearsay.judging.traces import UNDECIDED, traces_of_files
 from hearsay.library.judgement import Judgement
-
-COMPLETE_TRACES: Final = "complete-traces"
-"""The ``--format`` that promises every kind of event, with every field."""
 
 
 def judge_traces(directory: Path, budget: Budget, *, are_complete: bool) -> Judgement:
