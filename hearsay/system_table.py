@@ -23,6 +23,8 @@ class Entry:
         module: The module whose variable ``system`` is the ``System``.
         inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
         simulator: Its ``campaign.simulator.Simulator``.
+        shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
+            the exit code; or ``None`` if the failure does not show there.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
@@ -31,6 +33,7 @@ class Entry:
     module: str
     inspector: str = ""
     simulator: str = ""
+    shrinker: str = ""
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
@@ -51,6 +54,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
         simulator="hearsay.lab.simulator:RaftSimulator",
+        shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,

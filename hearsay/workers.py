@@ -74,7 +74,8 @@ class Pool(Generic[Item, Result]):
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Result]]:
         """Yield every item with its result, as soon as it is done.
 
-        Exhaust the iterator before calling this method again.
+        Exhaust the iterator before calling this method again.  ``items`` is asked anew after each
+        result, so it may run dry for a while.
 
         Raises:
             EnvironmentFailure: A process died (out of memory, perhaps), and the constructor was not
@@ -94,7 +95,9 @@ class Pool(Generic[Item, Result]):
                 worker = busy[ready]
                 item, result = self._result(worker)
                 yield item, result  # Yield before taking an item: the caller may end ``items``.
-                self._after(worker).takes_one_of(waiting)
+                self._replace_if_ended(worker)
+                for idle in (one for one in self._workers if not one.busy):
+                    idle.takes_one_of(waiting)
             for worker in self._workers:
                 worker.end_if_overdue()
             self._meanwhile()
@@ -108,14 +111,10 @@ class Pool(Generic[Item, Result]):
             assert worker.item is not None
             return worker.item, self._lost(worker.item, str(ended))
 
-    def _after(self, worker: _Worker[Item, Result]) -> _Worker[Item, Result]:
-        """Return ``worker`` if it is alive; otherwise start and return a replacement."""
-        if not worker.ended:
-            return worker
-        worker.end()
-        successor = self._worker()
-        self._workers[self._workers.index(worker)] = successor
-        return successor
+    def _replace_if_ended(self, worker: _Worker[Item, Result]) -> None:
+        if worker.ended:
+            worker.end()
+            self._workers[self._workers.index(worker)] = self._worker()
 
     def _worker(self) -> _Worker[Item, Result]:
         return _Worker(self._work, self._seconds_max)

@@ -1,10 +1,11 @@
-"""Read schedules that people write in TOML (docs/faults.md shows one).
+"""Read and write schedules in TOML, the form for people (docs/faults.md shows one).
 
 This module is pure: it does no input or output.
 """
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, get_args
@@ -18,7 +19,7 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Custom, Fault, HealAll
 from hearsay.nemesis.fitting import misfit_of_step
 from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
-from hearsay.nemesis.target import parse_target
+from hearsay.nemesis.target import WORDS, parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.nemesis.trigger import Trigger
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -64,6 +65,47 @@ def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Sc
             )
         steps = [_limited(step, healed) for step in steps]
     return Schedule(steps=(*steps, heal_at(healed)))
+
+
+def write(schedule: Schedule) -> str:
+    """Return the text of a schedule, which ``read`` accepts."""
+    *steps, healing = schedule.steps
+    lines = [f"heal_at = {_format_time(healing.at_ns)}"]
+    for step in steps:
+        fields = {"at_ns": step.at_ns, "lasts_ns": step.duration_ns, **_fields(step.fault)}
+        if isinstance(step.fault, Custom):
+            fields["kind"] = fields.pop("name")
+        if step.when is not None:
+            fields["when"] = _fields(step.when)
+        lines += ["", f"[[fault]]  # {' '.join(step.describe().split())}", *_assignments(fields)]
+    return "\n".join(lines) + "\n"
+
+
+def _fields(value: msgspec.Struct) -> dict[str, Any]:
+    """Return the tag of a struct and those of its fields that differ from their defaults."""
+    plain = {f.name for f in msgspec.structs.fields(value) if getattr(value, f.name) == f.default}
+    return {name: it for name, it in msgspec.to_builtins(value).items() if name not in plain}
+
+
+def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
+    """Yield "name = value" for each field; this undoes ``_as_stored``."""
+    for name, value in stored.items():
+        if name.endswith("_ns"):
+            yield f"{name.removesuffix('_ns')} = {_format_time(value)}"
+        elif name in _TARGETS:
+            role = value.get("name")
+            named = value.get("nodes") or (f"role:{role}" if role in WORDS else role)
+            yield f"{name} = {json.dumps(named or value['role'], ensure_ascii=False)}"
+        elif isinstance(value, dict):
+            yield f"{name} = {{{', '.join(_assignments(value))}}}"
+        elif value is not None:
+            yield f"{name} = {json.dumps(value, ensure_ascii=False)}"
+
+
+def _format_time(time_ns: int) -> str:
+    if time_ns % _UNITS["ms"]:
+        return f'"{time_ns} ns"'
+    return f'"{time_ns / _UNITS["s"]:.3f}'.rstrip("0").rstrip(".") + ' s"'
 
 
 def _limited(step: Timed, healed_ns: int) -> Timed:

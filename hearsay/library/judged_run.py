@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -75,6 +76,12 @@ class JudgedRun(Judgement):
         code = of_verdict(self.overall)
         return code if self.incomplete is None else worst((code, self.incomplete.code))
 
+    def shrink_lines(self) -> list[str]:
+        """Return a line with the command that shrinks the run, if it is stored and invalid."""
+        if not self.anomalies or self.path is None:
+            return []
+        return [f"shrink  hearsay shrink {shlex.quote(str(self.path))}"]
+
     def _lines(self) -> Iterator[str]:
         yield from Judgement._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
         if not self.anomalies:  # A client's exceptions show only here.
@@ -83,6 +90,7 @@ class JudgedRun(Judgement):
             yield f"The run is incomplete: {self.incomplete.reason}."
         if self.path is not None:
             yield f"run     {self.path}"
+        yield from self.shrink_lines()
         yield f"repeat  {self.command}"
 
     def _page(self) -> str:

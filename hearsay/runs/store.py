@@ -24,7 +24,7 @@ import msgspec
 
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.files import read_json
+from hearsay.files import read_json, replace_file
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
@@ -86,6 +86,11 @@ class RunDirectory:
         return self.path / "shrunk.json"
 
     @property
+    def schedule_toml(self) -> Path:
+        """Return the path of a shrunk live run's faults, as ``--schedule`` takes them."""
+        return self.path / "schedule.toml"
+
+    @property
     def regression_test(self) -> Path:
         return self.path / "test_shrunk.py"
 
@@ -142,6 +147,12 @@ class RunDirectory:
         options = as_of(record.schema_version, record.options)
         return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, options=options)
 
+    def write_record(self, record: RunRecord) -> None:
+        """Write ``run.json``; raise ``OSError`` if that fails."""
+        replace_file(
+            self.record, msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"
+        )
+
     def read_schedule(self) -> Schedule:
         """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""
         try:
@@ -182,7 +193,7 @@ class RunStore:
             _require_room(parent)
             run = RunDirectory(make_unique(parent, stem).resolve())
             run.nodes.mkdir()
-            run.record.write_bytes(_pretty(record))
+            run.write_record(record)
         except OSError as error:
             raise EnvironmentFailure(
                 f"cannot write runs below {self.root}: {error.strerror}"
@@ -304,7 +315,3 @@ def make_unique(parent: Path, stem: str) -> Path:
             attempt += 1
         else:
             return path
-
-
-def _pretty(record: RunRecord) -> bytes:
-    return msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"

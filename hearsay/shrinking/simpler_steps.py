@@ -84,14 +84,16 @@ def without_triggers(
 
 
 def _named(fault: Fault, began: FaultBegan) -> Fault:
+    if not began.nodes:
+        return fault
     hit = Named(tuple(names.NodeId(node) for node in began.nodes))
     match fault:
-        case Halves():
-            return Isolate(hit)
-        case OneWay():
+        case Halves(how=how):
+            return Isolate(hit, how=how)
+        case OneWay(how=how):
             cuts = _CUT.findall(began.detail)
             ends = (dict.fromkeys(names.NodeId(cut[end]) for cut in cuts) for end in (0, 1))
-            return OneWay(*(Named(tuple(nodes)) for nodes in ends)) if cuts else fault
+            return OneWay(*(Named(tuple(nodes)) for nodes in ends), how=how) if cuts else fault
         case _:
             return retarget(fault, lambda _: hit)
 

@@ -6,7 +6,7 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Isolate, Kill, OneWay, SlowLinks, TransferLeadership
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
-from hearsay.nemesis.toml_schedule import read
+from hearsay.nemesis.toml_schedule import read, write
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.nemesis.fake_system import node_names
 
@@ -140,3 +140,10 @@ def test_a_time_in_nanoseconds_is_told_by_the_name_it_was_given() -> None:
 def test_faults_may_stand_in_one_line() -> None:
     inline = 'fault = [{ at = 1, lasts = 2, kind = "kill", target = "all" }]\n'
     assert read(inline, NODES).steps[0] == timed(1_000, 2_000, Kill(All()))
+
+
+def test_a_written_schedule_reads_the_same() -> None:
+    schedule = read(GOOD, NODES)
+    text = write(schedule)
+    assert read(text, NODES) == schedule
+    assert 'at = "4.5 s"\nlasts = "1 s"\nkind = "kill"\ntarget = ["n0", "n2"]\n' in text

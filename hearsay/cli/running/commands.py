@@ -11,6 +11,7 @@ from hearsay.cli.options import (
     EPILOG,
     STORE,
     JobsOption,
+    RunArgument,
     StoreOption,
     takes_run_options,
 )
@@ -60,6 +61,41 @@ def run(
         open_report=open_report,
     )
     raise typer.Exit(code)
+
+
+@app.command(epilog=EPILOG)
+def shrink(
+    run: RunArgument = "latest-failed",
+    anomaly: Annotated[
+        str | None,
+        typer.Option(
+            help="Anomaly that the shrunk run must still show, as 'CHECKER: KIND'; default: the"
+            " first in the run."
+        ),
+    ] = None,
+    seconds: Annotated[
+        float | None,
+        typer.Option(
+            help="Stop after about this many seconds.  [default: 1500; in the simulator, 120 CPU"
+            " seconds]"
+        ),
+    ] = None,
+    runs: Annotated[int, typer.Option(help="Stop after this many runs.")] = 10_000,
+    jobs: Annotated[
+        int, typer.Option(help="Number of live runs at a time; 0: two for each core, at most 8.")
+    ] = 0,
+    store: StoreOption = STORE,
+) -> None:
+    """Find a smaller run that still fails, and write a test for it.
+
+    The system is run again with fewer faults, less time, fewer clients and fewer nodes. The result
+    is stored as a new run, with a schedule.toml and a pytest test. Ctrl-C keeps the best so far.
+    The built-in cluster is shrunk in its simulator, if it fails there, too.
+    """
+    from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
+
+    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=seconds, runs=runs, jobs=jobs)
+    raise typer.Exit(shrink_run(chosen, store))
 
 
 @app.command(epilog=EPILOG)

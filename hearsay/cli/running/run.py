@@ -122,7 +122,7 @@ class TerminalWatcher(RunWatcher):
         self.console.print(said, style="yellow")
 
     def judged(self, run: JudgedRun) -> None:
-        conclude(run, self.console)
+        conclude(run, self.console, run.shrink_lines())
         self.report = run.report
         if self.as_json and run.path is not None:
             show_run(str(run.path), run.path.parents[1], as_json=True)

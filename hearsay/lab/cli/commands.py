@@ -233,28 +233,3 @@ def replay(
     from hearsay.lab.cli.replay import replay_simulated
 
     raise typer.Exit(replay_simulated(first, store, arguments, is_asked=simulated))
-
-
-@app.command(epilog=EPILOG)
-def shrink(
-    run: RunArgument = "latest-failed",
-    anomaly: Annotated[
-        str | None,
-        typer.Option(
-            help="Anomaly that the shrunk run must still show, as 'CHECKER: KIND'; default: the"
-            " first in the run."
-        ),
-    ] = None,
-    seconds: Annotated[float, typer.Option(help="Stop after about this many CPU seconds.")] = 120.0,
-    runs: Annotated[int, typer.Option(help="Stop after this many simulated runs.")] = 10_000,
-    store: StoreOption = STORE,
-) -> None:
-    """Find the fewest calls and faults with which a run still fails.
-
-    They are stored as a new run, together with a regression test. For a live run, similar simulated
-    runs are tried until one fails in the same way.
-    """
-    from hearsay.lab.cli.shrink import ShrinkOptions, shrink_run
-
-    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=seconds, runs=runs)
-    raise typer.Exit(shrink_run(chosen, store, tuple(sys.argv[1:])))

@@ -1,20 +1,19 @@
-"""``hearsay shrink``: reduce a failing run to the fewest steps, and write a regression test."""
+"""``hearsay shrink`` for the built-in cluster: find the fewest steps in the simulator."""
 
 from __future__ import annotations
 
 import shlex
+import sys
 from collections.abc import Callable
-from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from rich.console import Console
 from rich.status import Status
 
 from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Verdict
 from hearsay.cli.conclusion import conclude
-from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
+from hearsay.cli.running.shrink import ShrinkOptions
 from hearsay.exit_codes import ExitCode
 from hearsay.files import writing
 from hearsay.histories.quantities import format_count
@@ -30,41 +29,35 @@ from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in,
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.library.judged_run import judge_run
-from hearsay.limits import not_one_of
 from hearsay.runs.provenance import record_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.verdict_file import read_verdicts
+from hearsay.shrinking.failure import stored_verdicts, wanted_anomalies
 from hearsay.wall_clock import deadline_after, spent_after
 
 JUDGING_SECONDS: Final = 30.0
+SECONDS: Final = 120.0
+"""The default budget, in CPU seconds."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ShrinkOptions:
-    """The options of ``hearsay shrink`` as they were typed."""
+def shrink_simulated(
+    runs: RunStore, first: RunDirectory, chosen: ShrinkOptions, console: Console
+) -> ExitCode | None:
+    """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``.
 
-    run: str
-    anomaly: str | None
-    seconds: float
-    runs: int
-
-
-def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -> ExitCode:
-    """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
-    console = Terminal()
-    runs = RunStore(store)
-    first = runs.find(chosen.run)
-    record = first.read_record()
-    spent = spent_after(chosen.seconds)
+    Return ``None`` if ``first`` is a live run, and no similar simulated run fails like it.
+    """
+    record, seconds = first.read_record(), chosen.seconds or SECONDS
+    spent = spent_after(seconds)
     if not record.is_simulated:
-        found = _failing(first, record, chosen, spent, console)
+        # Live trials may need the other half of the time.
+        found = _failing(first, record, chosen, deadline_after(seconds / 2), console)
         if found is None:
-            return ExitCode.INCONCLUSIVE
+            return None
         plan, failures = found
     else:
         plan = read_plan(first)
-        failures = _wanted(failures_in(simulate(plan).verdicts(judging())), chosen.anomaly, first)
+        failures = _wanted(simulate(plan).verdicts(judging()), chosen.anomaly, first)
     console.print(f"shrinking {first.path.name}")
     with console.status("") as status:
         shrinking = Shrinking(
@@ -90,7 +83,7 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     record = record_of(
         regression.options,
         shlex.join(words),
-        arguments,
+        tuple(sys.argv[1:]),
         0,
         world=regression.world,
         script=shrinking.best.script,
@@ -113,13 +106,13 @@ def _failing(
 
     Return ``None`` if the time or the number of runs allowed is used up first.
     """
-    if not run.verdict.exists():
-        raise BadInput(f"{run.path}: not judged yet; to judge it: hearsay check {run.path.name}")
-    wanted = _wanted(failures_in(read_verdicts(run.verdict)), chosen.anomaly, run)
+    wanted = _wanted(stored_verdicts(run), chosen.anomaly, run)
     for number, plan in enumerate(worlds(plan_from_live_run(run, record))):
         if number == chosen.runs or spent():
             console.print(
-                f"none of {number:,} similar simulated runs failed in the same way", style="yellow"
+                f"none of {number:,} similar simulated runs failed in the same way,"
+                " so live runs are tried",
+                style="yellow",
             )
             return None
         found = failures_in(simulate(plan).verdicts(judging()))
@@ -132,16 +125,10 @@ def _failing(
 
 
 def _wanted(
-    found: tuple[Failure, ...], anomaly: str | None, run: RunDirectory
+    verdicts: dict[str, Verdict], anomaly: str | None, run: RunDirectory
 ) -> tuple[Failure, ...]:
-    if not found:
-        raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
-    if anomaly is None:
-        return found
-    chosen = tuple(failure for failure in found if str(failure) == anomaly)
-    if not chosen:
-        raise BadInput(f"--anomaly: {not_one_of(anomaly, map(str, found))}")
-    return chosen
+    wanted = wanted_anomalies(run, verdicts, anomaly)
+    return tuple(failure for failure in failures_in(verdicts) if str(failure) in wanted)
 
 
 def _search(shrinking: Shrinking) -> str:

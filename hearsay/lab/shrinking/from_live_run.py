@@ -11,10 +11,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from hearsay.driver.driver import Phase
 from hearsay.driver.planning import fitting_schedule
 from hearsay.errors import BadInput
-from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.simpler_plans import with_seed
@@ -22,6 +21,7 @@ from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
+from hearsay.shrinking.failure import start_of
 from hearsay.shrinking.simpler_steps import without_triggers
 from hearsay.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
@@ -59,13 +59,8 @@ def _timed(schedule: Schedule, events: Sequence[Event]) -> Schedule:
     """Replace the triggers by the times at which they fired: the simulator has other events."""
     began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
     *faults, healing = schedule.steps
-    steps = without_triggers(faults, began, _start_of(events))
+    steps = without_triggers(faults, began, start_of(events))
     return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(s.end_ns for s in steps)]))))
-
-
-def _start_of(events: Sequence[Event]) -> int:
-    notes = {event.text: event.time for event in events if isinstance(event, Note)}
-    return notes.get(Phase.MAIN.value, 0)
 
 
 def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
@@ -74,7 +69,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
     Times are counted from the start of that phase. In a simulated run it starts at time 0; in a
     live run it starts when the nodes are ready.
     """
-    began = _start_of(events)
+    began = start_of(events)
     return [
         replace(event, time=Nanos(event.time - began))
         for event in events

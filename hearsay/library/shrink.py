@@ -1,0 +1,330 @@
+"""Shrink a failed live run of any system, by running that system again."""
+
+from __future__ import annotations
+
+import fcntl
+import math
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Final, Self
+
+from msgspec import structs
+
+from hearsay.driver.planning import fitting_schedule, node_names
+from hearsay.errors import EnvironmentFailure, HearsayError
+from hearsay.exit_codes import ExitCode
+from hearsay.files import replace_file, writing
+from hearsay.histories.errors import HistoryError
+from hearsay.histories.journal import read_journal
+from hearsay.judging.asked import checkers_of
+from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
+from hearsay.library.run import RunWatcher, make_run
+from hearsay.live.stop_on_violation import STOPPED, is_monitored
+from hearsay.nemesis.errors import MalformedSchedule
+from hearsay.nemesis.fitting import check_fits
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.candidate import Candidate, Sighting
+from hearsay.shrinking.failure import sighting_of, stored_verdicts, wanted_anomalies
+from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
+from hearsay.shrinking.search import MEASUREMENTS, Search, Tally, Trial
+from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.file import prepare
+from hearsay.systems.interface.system import System, overrides
+from hearsay.wall_clock import monotonic_seconds
+from hearsay.workers import Pool
+
+SECONDS: Final = 1500.0
+"""The default budget, in seconds on the clock."""
+JOBS_MAX: Final = 8
+"""By default two trials run on each core, since they mostly wait; but no more than this many."""
+TROUBLES_MAX: Final = 8
+"""Shrinking ends when this many trials in a row had no verdict."""
+
+_SCRATCH: Final = ".hearsay-trials-"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shrunk:
+    """The state of a shrinking, and at last its result.
+
+    Attributes:
+        anomaly: The anomaly that is kept, as "CHECKER: KIND".
+        best: The smallest candidate that fails; ``None`` if no trial has failed.
+        run: A stored run of ``best`` that failed, with ``schedule.toml`` and ``test_shrunk.py``.
+        tally: The trials of ``best``: fresh ones if ``is_measured``, else those of the search.
+        total: All trials.
+        troubles: For each trial without a verdict, the reason.
+        ending: Why the search ended ("done", "interrupted" ...); "" while it goes on.
+    """
+
+    anomaly: str
+    original: Candidate
+    best: Candidate | None = None
+    run: JudgedRun | None = None
+    tally: Tally
+    is_measured: bool = False
+    total: Tally
+    troubles: tuple[str, ...] = ()
+    ending: str = ""
+
+
+def shrink_live(
+    store: RunStore,
+    run: RunDirectory,
+    *,
+    anomaly: str | None = None,
+    seconds: float = SECONDS,
+    runs_max: int = 10_000,
+    jobs: int = 0,
+    campaign: str = "",
+    saw: Callable[[Shrunk], None] = lambda _: None,
+) -> Shrunk:
+    """Look for a smaller run that fails like ``run``, and keep the best so far in ``store``.
+
+    Ctrl-C ends the search and returns its result.  No other trial stays in the store.
+
+    Args:
+        anomaly: The anomaly to keep, as "CHECKER: KIND"; by default the run's first.
+        seconds: The budget, on the clock.  With one job, the last trial may overrun it.
+        jobs: The number of trials at a time; 0 chooses it.  One job forks no worker.
+        campaign: The campaign that the result belongs to.
+        saw: Called before the first trial, and after each.
+
+    Raises:
+        BadInput: The run has not failed in that way, or its system can no longer be loaded.
+        EnvironmentFailure: No trial came to a verdict, or the store cannot be written.
+    """
+    record, verdicts = run.read_record(), stored_verdicts(run)
+    anomaly = wanted_anomalies(run, verdicts, anomaly)[0]
+    options = structs.replace(record.options, system=record.system_place or record.options.system)
+    schedule = fitting_schedule(run, options)
+    system, options = prepare(options, schedule)
+    original = Candidate(
+        steps=schedule.steps[:-1],
+        time_ns=max(round(options.time_s * 1e9), schedule.steps[-1].at_ns),
+        clients=options.concurrency,
+        nodes=options.nodes,
+    )
+    sighting = sighting_of(anomaly, verdicts, read_journal(run.journal).events)
+    assert sighting is not None
+    search = Search(original, sighting, partial(_is_possible, system, options))
+    jobs = jobs or min(JOBS_MAX, 2 * len(os.sched_getaffinity(0)))
+    if overrides(system, "address"):
+        jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
+    state = Shrunk(anomaly=anomaly, original=original, tally=Tally(), total=search.total)
+    with _scratch(store) as scratch:
+        work = partial(_try, options, anomaly, scratch)
+        result = _Result(store, options, campaign, state)
+        trials = _Trials(search, seconds, runs_max, jobs)
+        try:
+            with Pool(work, jobs, lost=_lost if jobs > 1 else None, meanwhile=trials.check) as pool:
+                saw(state)
+                for trial, outcome in pool.spread(trials):
+                    trials.record(trial, outcome)
+                    saw(result.update(search, trials))
+                    trials.check()
+            ending = "done" if search.total.begun < runs_max else "reached the --runs limit"
+        except _Ended as ended:
+            ending = str(ended)
+        except KeyboardInterrupt:
+            ending = "interrupted"
+        if trials.troubles and not search.total.judged:
+            raise EnvironmentFailure(f"no trial came to a verdict: {trials.troubles[-1]}")
+        return replace(result.update(search, trials), ending=ending)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Outcome:
+    """The end of a trial: ``trouble``, a pass, or a failure with its ``sighting`` and ``run``."""
+
+    trouble: str = ""
+    sighting: Sighting | None = None
+    run: RunDirectory | None = None
+    seconds: float = 0.0
+
+
+class _Ended(Exception):
+    """The search cannot go on; the message says why."""
+
+
+class _Trials:
+    """The trials that a budget allows; an iterator that may have more after each ``record``."""
+
+    def __init__(self, search: Search, seconds: float, runs_max: int, jobs: int) -> None:
+        self.failed: dict[Candidate, RunDirectory] = {}
+        self.troubles: list[str] = []
+        self._search = search
+        self._seconds, self._runs_max, self._jobs = seconds, runs_max, jobs
+        self._deadline = monotonic_seconds() + seconds
+        self._overhead_s = 0.0
+        self._troubles_in_a_row = 0
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Trial:
+        runs_left = self._runs_max - self._search.total.begun
+        best = self._search.best
+        trial_s = 0 if best is None else best.time_ns / 1e9 + self._overhead_s
+        # One round more, since the trials under way must end first.
+        measuring_s = trial_s * (math.ceil(MEASUREMENTS / self._jobs) + 1)
+        is_late = self._deadline - monotonic_seconds() < min(measuring_s, self._seconds / 2)
+        is_late |= runs_left <= min(MEASUREMENTS, self._runs_max // 2)
+        if runs_left <= 0 or (trial := self._search.propose(is_late=is_late)) is None:
+            raise StopIteration
+        return trial
+
+    def record(self, trial: Trial, outcome: _Outcome) -> None:
+        self._troubles_in_a_row = self._troubles_in_a_row + 1 if outcome.trouble else 0
+        if outcome.trouble:
+            self.troubles.append(outcome.trouble)
+            return
+        overhead_s = outcome.seconds - trial.candidate.time_ns / 1e9
+        self._overhead_s = max(overhead_s, (self._overhead_s + overhead_s) / 2)
+        if outcome.run is not None:
+            self.failed[trial.candidate] = outcome.run
+        self._search.record(trial, outcome.sighting)
+
+    def check(self) -> None:
+        """Raise ``_Ended`` if the time is up, or the system no longer runs at all."""
+        if monotonic_seconds() >= self._deadline:
+            raise _Ended("reached the --seconds limit")
+        if self._troubles_in_a_row >= TROUBLES_MAX:
+            raise _Ended("gave up")
+
+
+class _Result:
+    """The best candidate so far, as a run in the store; each replaces the one before."""
+
+    def __init__(self, store: RunStore, options: RunOptions, campaign: str, state: Shrunk) -> None:
+        self._store, self._options, self._campaign, self._state = store, options, campaign, state
+        self._stored: list[RunDirectory] = []
+
+    def update(self, search: Search, trials: _Trials) -> Shrunk:
+        """Store what the search has found, and return its state."""
+        state = replace(self._state, troubles=tuple(trials.troubles))
+        if (best := search.best) is not None:
+            fresh = search.tally(best, fresh=True)
+            tally = search.tally(best, fresh=bool(fresh.judged))
+            options = options_of(self._options, best)
+            test = pytest_file(options, best, state.anomaly, tally, Path.cwd())
+            if best != state.best:
+                state = replace(state, best=best, run=self._keep(trials.failed[best], best, test))
+            with writing(self._stored[-1].path):
+                replace_file(self._stored[-1].regression_test, test.encode())
+            state = replace(state, tally=tally, is_measured=bool(fresh.judged))
+        self._state = state
+        while state.run is not None and len(self._stored) > 1:
+            self._store.forget(self._stored.pop(0))
+        return state
+
+    def _keep(self, trial: RunDirectory, best: Candidate, test: str) -> JudgedRun:
+        record = structs.replace(trial.read_record(), campaign=self._campaign)
+        run = self._store.create(record)
+        self._stored.append(run)
+        command = command_of(record.options, run.schedule_toml)
+        with writing(run.path):
+            replace_file(
+                run.schedule_toml, schedule_file(best, self._state.anomaly, command).encode()
+            )
+            replace_file(run.regression_test, test.encode())
+            shutil.copytree(trial.path, run.path, symlinks=True, dirs_exist_ok=True)
+            run.write_record(structs.replace(record, command=command))
+        return judge_run(self._store, run, budget_of(CHECK_SECONDS, CheckProgress()))
+
+
+class _Unattended(RunWatcher):
+    def judged(self, run: JudgedRun) -> None:
+        if run.incomplete is not None and run.incomplete.reason == "interrupted":
+            raise KeyboardInterrupt
+
+
+def _try(original: RunOptions, anomaly: str, scratch: Path, trial: Trial) -> _Outcome:
+    """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
+    options, began = options_of(original, trial.candidate), monotonic_seconds()
+    store = RunStore(scratch / str(trial.number))
+    # A measurement runs to its end, as the user's command will.
+    stops = not trial.measures and is_monitored(anomaly.partition(": ")[0], checkers_of(options))
+    try:
+        made = make_run(
+            store,
+            options,
+            _Unattended(),
+            schedule=trial.candidate.schedule,
+            stop_on_violation=stops,
+        )
+    except (HearsayError, HistoryError, OSError) as error:
+        outcome = _Outcome(trouble=str(error))
+    else:
+        outcome = replace(_outcome_of(made, anomaly), seconds=monotonic_seconds() - began)
+    if outcome.run is None:
+        shutil.rmtree(store.root, ignore_errors=True)
+    return outcome
+
+
+def _outcome_of(made: JudgedRun, anomaly: str) -> _Outcome:
+    if made.incomplete is not None and not made.incomplete.reason.startswith(STOPPED):
+        return _Outcome(trouble=f"the run is incomplete: {made.incomplete.reason}")
+    if made.exit_code is ExitCode.ENVIRONMENT:
+        return _Outcome(trouble=made.sentence)
+    if (sighting := sighting_of(anomaly, made.verdicts, made.events)) is None:
+        return _Outcome()
+    assert made.directory is not None
+    if not made.options.inspector:
+        made.directory.drop_data()  # A database may write hundreds of megabytes in each trial.
+    return _Outcome(sighting=sighting, run=made.directory)
+
+
+def _lost(trial: Trial, why: str) -> _Outcome:
+    return _Outcome(trouble=f"trial {trial.number}: {why.partition(', while')[0]}")
+
+
+def _is_possible(system: System, original: RunOptions, candidate: Candidate) -> bool:
+    """Return whether the system can have that many nodes, and suffer these faults."""
+    if candidate.nodes != original.nodes and (system.roles or overrides(system, "address")):
+        return False
+    try:
+        check_fits(candidate.schedule, node_names(options_of(original, candidate)))
+        catalogue_of(system).check(candidate.schedule)
+    except MalformedSchedule:
+        return False
+    return True
+
+
+@contextmanager
+def _scratch(store: RunStore) -> Iterator[Path]:
+    """Lend a hidden folder for trials, and remove those that a killed shrinking has left.
+
+    It lies in the store, since the speed of the disk may decide whether a run fails.
+    """
+    # A folder is locked before anything is put into it.
+    for left in {path.parent for path in store.root.glob(f"{_SCRATCH}*/*")}:
+        with suppress(OSError), _lock(left):
+            shutil.rmtree(left)
+    with writing(store.root):
+        store.root.mkdir(parents=True, exist_ok=True)
+        scratch = Path(tempfile.mkdtemp(prefix=_SCRATCH, dir=store.root)).resolve()
+        shutil.copymode(store.root, scratch)  # Some databases run as another user.
+    try:
+        with _lock(scratch):
+            yield scratch
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+
+
+@contextmanager
+def _lock(folder: Path) -> Iterator[None]:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+    finally:
+        os.close(descriptor)

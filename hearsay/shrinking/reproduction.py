@@ -1,0 +1,133 @@
+"""Write down a shrunk live run for its user: a schedule, a command and a pytest test."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from hearsay.histories.quantities import format_count
+from hearsay.nemesis import toml_schedule
+from hearsay.nemesis.fault import kind_of
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.shrinking.candidate import Candidate
+from hearsay.shrinking.search import Tally
+
+RUNS_MAX: Final = 30
+"""The test makes at most this many runs."""
+_MISSED: Final = 0.01
+"""The accepted chance that the test passes although the bug is there."""
+
+
+def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
+    """Return the options with which ``candidate`` is run; its schedule is not among them."""
+    return replace(
+        original,
+        faults=tuple(dict.fromkeys(kind_of(step.fault) for step in candidate.steps)),
+        at_once=None,
+        at_events=False,
+        schedule=None,
+        time_s=candidate.time_ns / 1e9,
+        concurrency=candidate.clients,
+        nodes=candidate.nodes,
+    )
+
+
+def describe_size(candidate: Candidate) -> str:
+    """Return the size in words: "2 faults, 6.5 s, 3 clients, 3 nodes"."""
+    return (
+        f"{format_count(len(candidate.steps), 'fault')}, {candidate.time_ns / 1e9:g} s,"
+        f" {format_count(candidate.clients, 'client')}, {format_count(candidate.nodes, 'node')}"
+    )
+
+
+def command_of(options: RunOptions, schedule: Path) -> str:
+    """Return the command that makes a run with these options and the faults in that file."""
+    return replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule)).command()
+
+
+def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
+    """Return the text of ``schedule.toml``."""
+    remarks = (f"Written by 'hearsay shrink'. This command shows {anomaly}:", command)
+    head = "".join(f"# {line}\n" for remark in remarks for line in remark.splitlines())
+    return f"{head}\n{toml_schedule.write(candidate.schedule)}"
+
+
+def pytest_file(
+    options: RunOptions, candidate: Candidate, anomaly: str, tally: Tally, folder: Path
+) -> str:
+    """Return a test that fails while the bug exists, and that may be moved anywhere.
+
+    It names the user's files relative to ``folder``, so it works in another checkout, too.
+    """
+    rate = max(tally.failures, 0.5) / (tally.judged + 2)
+    runs = min(RUNS_MAX, math.ceil(math.log(_MISSED) / math.log(1 - rate)))
+    given = dict(_keywords(options, folder))
+    keywords = "".join(f"    {name}={_literal(value)},\n" for name, value in given.items())
+    places = (given["system"], given["workload"], *options.settings.values())
+    files = (place.partition(":")[0] for place in places)
+    anchor = next((file for file in files if _is_within(folder, file)), ".")
+    schedule = (
+        toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
+    )
+    name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2]).strip("_")
+    return f'''"""Written by ``hearsay shrink``: this test fails for as long as the bug exists."""
+
+from pathlib import Path
+
+import hearsay
+
+ANOMALY = {_literal(anomaly)}
+RUNS = {runs}  # It showed in {tally.failures} of {format_count(tally.judged, "run")}.
+OPTIONS = dict(
+{keywords})
+SCHEDULE = """\\
+{schedule}"""
+
+
+def project():
+    """Return the folder to which the paths in OPTIONS are relative."""
+    folders = (*Path(__file__).resolve().parents, Path.cwd(), Path({_literal(str(folder))}))
+    return next((one for one in folders if (one / {_literal(anchor)}).exists()), Path.cwd())
+
+
+def test_no_{name}_anomaly(tmp_path, monkeypatch):
+    monkeypatch.chdir(project())
+    schedule = tmp_path / "schedule.toml"
+    schedule.write_text(SCHEDULE, encoding="utf-8")
+    runs = []
+    for _ in range(RUNS):
+        run = hearsay.run(schedule=schedule, store=tmp_path, **OPTIONS)
+        assert not run.anomalies, run
+        runs.append(run)
+    assert any(runs), f"no run was conclusive, so {{ANOMALY}} may still be there: {{runs[-1]}}"
+'''
+
+
+def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
+    """Yield the arguments of ``hearsay.run``, but none that has the same default in any system."""
+    place = options.workload_place
+    workload = options.workload if place is None or place.endswith("]") else place
+    yield "system", options.system.removeprefix(f"{folder}/")
+    yield "workload", workload.removeprefix(f"{folder}/")
+    yield "nodes", options.nodes
+    for option in OPTIONS.values():
+        value = getattr(options, option.field)
+        if option.name not in ("system", "workload", "nodes", "faults") and value != option.default:
+            yield option.plural if option.name == "option" else option.identifier, value
+
+
+def _is_within(folder: Path, file: str) -> bool:
+    with suppress(OSError):  # A setting may be too long for the name of a file.
+        return not Path(file).is_absolute() and (folder / file).is_file()
+    return False
+
+
+def _literal(value: object) -> str:
+    return repr(value) if isinstance(value, bool) else json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,62 @@
+"""``hearsay shrink`` on a user's system, from the failed run to the test that passes once mended."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from hearsay.runs.store import RunStore
+from tests.hearsay.cli.hearsay import hearsay
+from tests.processes import ROOT, TIMEOUT_S
+
+SYSTEM = """
+from run import Client, Store
+from hearsay import Ok, Read
+
+class Liar(Client):
+    def call(self, call):
+        return Ok((-7,)) if isinstance(call, Read) else super().call(call)
+
+class Mine(Store):
+    def connect(self, node):
+        return Liar(node)
+
+system = Mine()
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.live
+def test_a_failure_that_needs_no_fault_loses_them_all(tmp_path: Path) -> None:
+    for name in ("run.py", "client.py", "server.py"):
+        shutil.copy(ROOT / "examples" / name, tmp_path)
+    (tmp_path / "mine.py").write_text(SYSTEM)
+    (tmp_path / "pause.toml").write_text('[[fault]]\nat = 0\nkind = "pause"\ntarget = "all"\n')
+    options = ("--schedule", "pause.toml", "--time", "1", "--seed", "1")
+    failed = hearsay("run", "--system", "mine.py", *options, cwd=tmp_path)
+    (named,) = re.findall("^shrink  hearsay (.*)", failed.stdout, re.MULTILINE)
+
+    done = hearsay(*shlex.split(named), "--runs", "4", "--jobs", "2", cwd=tmp_path)
+    assert done.returncode == 1, done
+    assert "4 trials: 0 faults, 1 s" in done.stdout
+    assert "It fails in 2 of 2 runs." in done.stdout
+
+    result = RunStore(tmp_path / "runs").find("latest-failed")
+    test = re.sub(r"RUNS = \d+", "RUNS = 1", result.regression_test.read_text())
+    (tmp_path / "test_it.py").write_text(test)
+    assert "1 failed" in pytest_in(tmp_path)
+    (tmp_path / "mine.py").write_text(SYSTEM.replace("return Liar", "return Client"))
+    assert "1 passed" in pytest_in(tmp_path)
+
+
+def pytest_in(folder: Path) -> str:
+    command = [sys.executable, "-m", "pytest", "-q", "test_it.py"]
+    return subprocess.run(
+        command, cwd=folder, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+    ).stdout

@@ -1,0 +1,161 @@
+"""``shrink_live`` keeps its best run and nothing else, and counts only the run's own failure.
+
+The runs here are stories: no process is started.
+"""
+
+from __future__ import annotations
+
+import runpy
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import hearsay
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid
+from hearsay.driver.planning import live_options, plan_faults
+from hearsay.errors import EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.call import Ok, Read
+from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
+from hearsay.histories.journal import JournalWriter
+from hearsay.histories.op import Nanos, ProcessId
+from hearsay.library import shrink
+from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.live.run import Incomplete
+from hearsay.nemesis import schedule as schedules
+from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
+from hearsay.runs.provenance import record_of
+from hearsay.runs.resolve import opening_of
+from hearsay.runs.store import RunStore
+
+SYSTEM = """
+from hearsay import System, fault
+
+class Store(System):
+    default_nodes = 1
+    colour: str = "red"
+    def command(self, node): return ["true"]
+    def connect(self, node): raise NotImplementedError
+    @fault
+    def tidy(self, node): "Forget everything."
+
+system = Store()
+"""
+
+
+def story(
+    store: RunStore, options: RunOptions, *_: object, schedule: Schedule, **__: object
+) -> JudgedRun:
+    """Store a run whose last read finds a value that nobody wrote, if the store was tidied."""
+    run = store.create(record_of(options, options.command(), (), 0))
+    run.schedule.write_bytes(schedules.encode(schedule))
+    kinds = [kind_of(step.fault) for step in schedule.steps[:-1]]
+    end, process = Nanos(schedule.steps[-1].at_ns), ProcessId(0)
+    with JournalWriter(run.journal, opening_of(options, schedule)) as journal:
+        for number, (step, kind) in enumerate(zip(schedule.steps, kinds, strict=False)):
+            time = Nanos(step.at_ns)
+            journal.write(FaultBegan(time=time, fault=number, kind=kind, nodes=("n0",), detail=""))
+        journal.write(Invoked(time=end, op=0, process=process, call=Read("x")))
+        found = Ok((7 if "tidy" in kinds else None,))
+        journal.write(Completed(time=Nanos(end + 1), op=0, process=process, outcome=found))
+    return judge_run(store, run, Budget(), writes=store.root.name == "runs")
+
+
+@pytest.fixture
+def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunStore:
+    """Return a store with one failed run, in the current directory beside its system."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(shrink, "make_run", story)
+    Path("tidied.py").write_text(SYSTEM)
+    given = {"system": "tidied.py", "nodes": 1, "faults": ("tidy", "pause"), "concurrency": 1}
+    options = live_options(1, {**given, "settings": {"colour": "blue"}})
+    runs = RunStore(tmp_path / "runs")
+    story(runs, options, schedule=plan_faults(options))
+    return runs
+
+
+def shrunk(store: RunStore, runs_max: int = 8, **more: Any) -> shrink.Shrunk:
+    return shrink.shrink_live(store, store.find("latest"), runs_max=runs_max, jobs=1, **more)
+
+
+def visible(store: RunStore) -> list[str]:
+    return sorted(path.name for path in store.root.iterdir())
+
+
+def test_the_result_is_one_run_with_a_command_and_a_test(
+    store: RunStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    found = shrunk(store)
+    assert found.best is not None
+    assert [kind_of(step.fault) for step in found.best.steps] == ["tidy"]
+    assert found.is_measured
+    assert found.tally.failures == found.tally.judged > 1
+    assert len(list(store.runs())) == 2
+    assert visible(store) == ["latest", "latest-failed", "register"]
+    result = store.find("latest-failed")
+    assert f"--schedule {result.schedule_toml} " in result.read_record().command
+    assert 'kind = "tidy"' in result.schedule_toml.read_text()
+
+    # The test is moved into another checkout, and run from elsewhere.
+    (tmp_path / "other" / "tests").mkdir(parents=True)
+    Path("tidied.py").rename("other/tidied.py")
+    moved = result.regression_test.rename(tmp_path / "other" / "tests" / "test_it.py")
+    test = runpy.run_path(str(moved))["test_no_nonlinearizable_anomaly"]
+
+    def run(*, schedule: Path, system: str, **options: Any) -> JudgedRun | None:
+        assert Path(system.partition(":")[0]).resolve() == tmp_path / "other" / "tidied.py"
+        assert schedule.read_text() in result.schedule_toml.read_text()
+        assert options["set"] == {"colour": "blue"}
+        return found.run
+
+    monkeypatch.setattr(hearsay, "run", run)
+    with pytest.raises(AssertionError, match="Invalid"):
+        test(tmp_path, monkeypatch)
+
+
+def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: RunStore) -> None:
+    def interrupt(now: shrink.Shrunk) -> None:
+        if now.best is not None:
+            assert store.find("latest-failed").schedule_toml.exists()
+            raise KeyboardInterrupt
+
+    found = shrunk(store, saw=interrupt)
+    assert (found.ending, found.is_measured) == ("interrupted", False)
+    assert found.run is not None
+    assert found.run.directory == store.find("latest-failed")
+
+
+def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) -> None:
+    (store.root / ".hearsay-trials-old" / "3").mkdir(parents=True)
+    shrunk(store, 1)
+    assert visible(store) == ["latest", "latest-failed", "register"]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"incomplete": Incomplete("a node could not be killed", ExitCode.INCONCLUSIVE)},
+        {"verdicts": {"linearizable": Inconclusive(Cause.CHECKER_CRASHED, "oops")}},
+    ],
+)
+def test_trouble_is_no_failure(
+    store: RunStore, monkeypatch: pytest.MonkeyPatch, change: dict[str, Any]
+) -> None:
+    monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(story(*a, **k), **change))
+    with pytest.raises(EnvironmentFailure, match="no trial came to a verdict"):
+        shrunk(store, 2)
+    assert len(list(store.runs())) == 1
+
+
+def test_another_kind_of_violation_is_no_failure(
+    store: RunStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    other = {"liveness": Invalid((Anomaly("unexpected death", "n0 died"),))}
+    monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(story(*a, **k), verdicts=other))
+    found = shrunk(store, 2)
+    assert (found.best, found.total.passes) == (None, 2)

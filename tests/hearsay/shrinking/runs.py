@@ -1,0 +1,33 @@
+"""Candidates and sightings for tests, with times in seconds."""
+
+from __future__ import annotations
+
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.op import Nanos as JournalTime
+from hearsay.nemesis.fault import Fault, kind_of
+from hearsay.nemesis.schedule import Timed
+from hearsay.shrinking.candidate import Candidate, Sighting
+from hearsay.system_under_test.names import SECOND, Nanos
+
+
+def step(at: float, lasts: float, fault: Fault) -> Timed:
+    return Timed(at_ns=ns(at), duration_ns=ns(lasts), fault=fault)
+
+
+def ns(seconds: float) -> Nanos:
+    return Nanos(round(seconds * SECOND))
+
+
+def sighting(candidate: Candidate, seen_ns: int, node: str = "n1") -> Sighting:
+    """Return the sighting of a run in which every fault began in time, and hit ``node``."""
+    began = {
+        number: FaultBegan(
+            time=JournalTime(one.at_ns),
+            fault=number,
+            kind=kind_of(one.fault),
+            nodes=(node,),
+            detail="",
+        )
+        for number, one in enumerate(candidate.steps)
+    }
+    return Sighting(since_ns=seen_ns, seen_ns=seen_ns, began=began)

@@ -1,0 +1,117 @@
+"""The search for a smaller live run, against systems whose failures are tosses of a coin."""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from collections.abc import Callable
+
+import pytest
+
+from hearsay.nemesis.fault import Fault, Isolate, Kill, Pause
+from hearsay.nemesis.target import AnyNode, Follower, Leader
+from hearsay.shrinking.candidate import Candidate
+from hearsay.shrinking.search import HOPELESS, MEASUREMENTS, Search, Trial
+from tests.hearsay.shrinking.runs import ns, sighting, step
+from tests.sampling import deep_after
+
+CUT, KILL = Isolate(Leader()), Kill(Leader())
+FAULTS: dict[int, Fault] = {4: CUT, 11: KILL}
+ORIGINAL = Candidate(
+    steps=tuple(step(2 + 3 * n, 2, FAULTS.get(n, Pause(Follower()))) for n in range(16)),
+    time_ns=ns(50),
+    clients=10,
+    nodes=5,
+)
+
+
+def faults_of(candidate: Candidate) -> list[Fault]:
+    return [one.fault for one in candidate.steps]
+
+
+def searched(
+    chance: Callable[[Candidate], float],
+    seed: int = 0,
+    original: Candidate = ORIGINAL,
+    is_possible: Callable[[Candidate], bool] = lambda _: True,
+) -> tuple[Search, list[Trial]]:
+    """Search to the end, four trials at a time; a violation shows at the end of the last kill."""
+    rng, trials, under_way = random.Random(seed), [], deque[Trial]()
+
+    def seen_ns(candidate: Candidate) -> int:
+        kills = (one.end_ns for one in candidate.steps if isinstance(one.fault, Kill))
+        return max(kills, default=candidate.time_ns)
+
+    search = Search(original, sighting(original, seen_ns(original)), is_possible)
+    while True:
+        while len(under_way) < 4 and (trial := search.propose()) is not None:
+            under_way.append(trial)
+        if not under_way:
+            return search, trials
+        trials.append(done := under_way.popleft())
+        assert len(trials) < 1_000
+        fails = rng.random() < chance(done.candidate)
+        search.record(done, sighting(done.candidate, seen_ns(done.candidate)) if fails else None)
+
+
+def test_the_fault_just_before_the_violation_is_tried_first() -> None:
+    search, trials = searched(lambda one: KILL in faults_of(one) and one.clients > 1)
+    assert faults_of(trials[0].candidate) == [KILL]
+    assert search.best == Candidate(
+        steps=(step(0.5, 0.5, KILL),), time_ns=ns(1.5), clients=2, nodes=3
+    )
+    assert len(trials) < 60
+
+
+@pytest.mark.parametrize("seed", deep_after(2, range(12)))
+@pytest.mark.parametrize("rate", [0.8, 0.4])
+def test_two_faults_far_apart_are_found_although_they_fail_by_chance(
+    rate: float, seed: int
+) -> None:
+    search, _ = searched(lambda one: rate * ({CUT, KILL} <= set(faults_of(one))), seed)
+    assert search.best is not None
+    assert faults_of(search.best) == [CUT, KILL]
+
+
+def test_a_lucky_failure_does_not_become_the_result() -> None:
+    luck = iter([1.0])
+    search, trials = searched(lambda one: next(luck, {CUT, KILL} <= set(faults_of(one))))
+    assert faults_of(trials[0].candidate) == [KILL]
+    assert search.best is not None
+    assert faults_of(search.best) == [CUT, KILL]
+
+
+def test_the_rate_comes_from_the_last_trials_alone() -> None:
+    search, trials = searched(lambda one: KILL in faults_of(one))
+    assert search.best is not None
+    last = [(one.candidate, one.measures) for one in trials[-MEASUREMENTS:]]
+    assert last == [(search.best, True)] * MEASUREMENTS
+    assert search.tally(search.best, fresh=True).failures == MEASUREMENTS
+
+
+def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
+    steps = (step(1, 1, CUT), step(9, 1, Kill(AnyNode())))
+    original = Candidate(steps=steps, time_ns=ns(20), clients=1, nodes=3)
+    search, _ = searched(lambda one: KILL in faults_of(one), original=original)
+    assert search.best is not None
+    assert faults_of(search.best) == [KILL]
+
+
+def test_a_run_that_never_fails_again_has_no_result() -> None:
+    search, trials = searched(lambda _: 0)
+    assert search.best is None
+    assert sum(one.candidate == ORIGINAL for one in trials) == HOPELESS
+
+
+def test_impossible_candidates_are_not_tried() -> None:
+    _, trials = searched(lambda _: 1, is_possible=lambda one: one.nodes == 5)
+    assert {one.candidate.nodes for one in trials} == {5}
+
+
+def test_the_end_of_the_budget_goes_to_measuring() -> None:
+    search = Search(ORIGINAL, sighting(ORIGINAL, ns(37)), lambda _: True)
+    first = search.propose()
+    assert first is not None
+    search.record(first, sighting(first.candidate, ns(5)))
+    rest = list(iter(lambda: search.propose(is_late=True), None))
+    assert [one[1:] for one in rest] == [(first.candidate, True)] * MEASUREMENTS
