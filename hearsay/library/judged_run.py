@@ -80,7 +80,10 @@ class JudgedRun(Judgement):
         """Return a line with the command that shrinks the run, if it is stored and invalid."""
         if not self.anomalies or self.path is None:
             return []
-        return [f"shrink  hearsay shrink {shlex.quote(str(self.path))}"]
+        store = self.path.parents[1]
+        name = str(self.path.relative_to(store))
+        words = ["hearsay", "shrink", name, "--store", str(store)]
+        return [f"shrink  {shlex.join(words)}"]
 
     def _lines(self) -> Iterator[str]:
         yield from Judgement._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.

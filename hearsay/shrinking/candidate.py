@@ -120,7 +120,9 @@ def _keep(failed: Candidate, sighting: Sighting, kept: Sequence[int]) -> Iterato
     steps = [failed.steps[number] for number in kept]
     steps = [_wait_less(step, steps, began) for step in steps]
     # Random choices come out differently once other faults are gone.
-    drawn = {index: event for index, event in began.items() if _is_random(steps[index].fault)}
+    drawn = {
+        index: event for index, event in began.items() if _was_drawn(steps[index].fault, event)
+    }
     aimed = {index: event for index, event in began.items() if not _hits_all(steps[index].fault)}
 
     def ending(chosen: Sequence[Timed]) -> Candidate:
@@ -220,7 +222,10 @@ def _at_leader(step: Timed) -> Timed:
     return step
 
 
-def _is_random(fault: Fault) -> bool:
+def _was_drawn(fault: Fault, began: FaultBegan) -> bool:
+    """Return whether chance chose the nodes, as it also does for a role that no node has."""
+    if began.detail.startswith("random node"):
+        return True
     if isinstance(fault, Halves):
         return fault.leader_side is LeaderSide.ANY
     return isinstance(getattr(fault, "target", None), AnyNode | Minority)

@@ -1,4 +1,4 @@
-"""``hearsay shrink`` on a user's system, from the failed run to the test that passes once mended."""
+"""``hearsay shrink`` on a user's system, from the failed run to its test."""
 
 from __future__ import annotations
 
