@@ -19,6 +19,7 @@ evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay sho
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -72,6 +73,12 @@ def pytest_configure(config: pytest.Config) -> None:
         "hearsay(**options): options of this test's runs, as 'hearsay run --help' lists them"
         " (at_once for --at-once); system=... takes your own hearsay.System",
     )
+
+
+def pytest_ignore_collect(collection_path: Path) -> bool | None:
+    """Leave out shrunk runs unless they are named: all their tests have the same file name."""
+    files = (collection_path / name for name in ("run.json", "test_shrunk.py"))
+    return all(map(os.path.isfile, files)) or None
 
 
 @pytest.fixture

@@ -31,10 +31,10 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.candidate import Candidate, Sighting
-from hearsay.shrinking.failure import sighting_of, stored_verdicts, wanted_anomalies
+from hearsay.shrinking.candidate import Candidate, Symptom
+from hearsay.shrinking.failure import stored_verdicts, symptom_of, wanted_anomalies
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
-from hearsay.shrinking.search import MEASUREMENTS, Search, Tally, Trial
+from hearsay.shrinking.search import MEASUREMENTS, LiveSearch, LiveTrial, TrialCounts
 from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import prepare
 from hearsay.systems.interface.system import System, overrides
@@ -52,7 +52,7 @@ _SCRATCH: Final = ".hearsay-trials-"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Shrunk:
+class ShrinkResult:
     """The state of a shrinking, and at last its result.
 
     Attributes:
@@ -69,9 +69,9 @@ class Shrunk:
     original: Candidate
     best: Candidate | None = None
     run: JudgedRun | None = None
-    tally: Tally
+    tally: TrialCounts
     is_measured: bool = False
-    total: Tally
+    total: TrialCounts
     troubles: tuple[str, ...] = ()
     ending: str = ""
 
@@ -85,8 +85,8 @@ def shrink_live(
     runs_max: int = 10_000,
     jobs: int = 0,
     campaign: str = "",
-    saw: Callable[[Shrunk], None] = lambda _: None,
-) -> Shrunk:
+    saw: Callable[[ShrinkResult], None] = lambda _: None,
+) -> ShrinkResult:
     """Look for a smaller run that fails like ``run``, and keep the best so far in ``store``.
 
     Ctrl-C ends the search and returns its result.  No other trial stays in the store.
@@ -113,13 +113,15 @@ def shrink_live(
         clients=options.concurrency,
         nodes=options.nodes,
     )
-    sighting = sighting_of(anomaly, verdicts, read_journal(run.journal).events)
-    assert sighting is not None
-    search = Search(original, sighting, partial(_is_possible, system, options))
+    symptom = symptom_of(anomaly, verdicts, read_journal(run.journal).events)
+    assert symptom is not None
+    search = LiveSearch(original, symptom, partial(_is_possible, system, options))
     jobs = jobs or min(JOBS_MAX, 2 * len(os.sched_getaffinity(0)))
     if overrides(system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
-    state = Shrunk(anomaly=anomaly, original=original, tally=Tally(), total=search.total)
+    state = ShrinkResult(
+        anomaly=anomaly, original=original, tally=TrialCounts(), total=search.total
+    )
     with _scratch(store) as scratch:
         work = partial(_try, options, anomaly, scratch)
         result = _Result(store, options, campaign, state)
@@ -143,10 +145,10 @@ def shrink_live(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Outcome:
-    """The end of a trial: ``trouble``, a pass, or a failure with its ``sighting`` and ``run``."""
+    """The end of a trial: ``trouble``, a pass, or a failure with its ``symptom`` and ``run``."""
 
     trouble: str = ""
-    sighting: Sighting | None = None
+    symptom: Symptom | None = None
     run: RunDirectory | None = None
     seconds: float = 0.0
 
@@ -158,7 +160,7 @@ class _Ended(Exception):
 class _Trials:
     """The trials that a budget allows; an iterator that may have more after each ``record``."""
 
-    def __init__(self, search: Search, seconds: float, runs_max: int, jobs: int) -> None:
+    def __init__(self, search: LiveSearch, seconds: float, runs_max: int, jobs: int) -> None:
         self.failed: dict[Candidate, RunDirectory] = {}
         self.troubles: list[str] = []
         self._search = search
@@ -170,7 +172,7 @@ class _Trials:
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Trial:
+    def __next__(self) -> LiveTrial:
         runs_left = self._runs_max - self._search.total.begun
         best = self._search.best
         trial_s = 0 if best is None else best.time_ns / 1e9 + self._overhead_s
@@ -182,7 +184,7 @@ class _Trials:
             raise StopIteration
         return trial
 
-    def record(self, trial: Trial, outcome: _Outcome) -> None:
+    def record(self, trial: LiveTrial, outcome: _Outcome) -> None:
         self._troubles_in_a_row = self._troubles_in_a_row + 1 if outcome.trouble else 0
         if outcome.trouble:
             self.troubles.append(outcome.trouble)
@@ -191,7 +193,7 @@ class _Trials:
         self._overhead_s = max(overhead_s, (self._overhead_s + overhead_s) / 2)
         if outcome.run is not None:
             self.failed[trial.candidate] = outcome.run
-        self._search.record(trial, outcome.sighting)
+        self._search.record(trial, outcome.symptom)
 
     def check(self) -> None:
         """Raise ``_Ended`` if the time is up, or the system no longer runs at all."""
@@ -204,11 +206,13 @@ class _Trials:
 class _Result:
     """The best candidate so far, as a run in the store; each replaces the one before."""
 
-    def __init__(self, store: RunStore, options: RunOptions, campaign: str, state: Shrunk) -> None:
+    def __init__(
+        self, store: RunStore, options: RunOptions, campaign: str, state: ShrinkResult
+    ) -> None:
         self._store, self._options, self._campaign, self._state = store, options, campaign, state
         self._stored: list[RunDirectory] = []
 
-    def update(self, search: Search, trials: _Trials) -> Shrunk:
+    def update(self, search: LiveSearch, trials: _Trials) -> ShrinkResult:
         """Store what the search has found, and return its state."""
         state = replace(self._state, troubles=tuple(trials.troubles))
         if (best := search.best) is not None:
@@ -247,7 +251,7 @@ class _Unattended(RunWatcher):
             raise KeyboardInterrupt
 
 
-def _try(original: RunOptions, anomaly: str, scratch: Path, trial: Trial) -> _Outcome:
+def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) -> _Outcome:
     """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
     options, began = options_of(original, trial.candidate), monotonic_seconds()
     store = RunStore(scratch / str(trial.number))
@@ -275,15 +279,15 @@ def _outcome_of(made: JudgedRun, anomaly: str) -> _Outcome:
         return _Outcome(trouble=f"the run is incomplete: {made.incomplete.reason}")
     if made.exit_code is ExitCode.ENVIRONMENT:
         return _Outcome(trouble=made.sentence)
-    if (sighting := sighting_of(anomaly, made.verdicts, made.events)) is None:
+    if (symptom := symptom_of(anomaly, made.verdicts, made.events)) is None:
         return _Outcome()
     assert made.directory is not None
     if not made.options.inspector:
         made.directory.drop_data()  # A database may write hundreds of megabytes in each trial.
-    return _Outcome(sighting=sighting, run=made.directory)
+    return _Outcome(symptom=symptom, run=made.directory)
 
 
-def _lost(trial: Trial, why: str) -> _Outcome:
+def _lost(trial: LiveTrial, why: str) -> _Outcome:
     return _Outcome(trouble=f"trial {trial.number}: {why.partition(', while')[0]}")
 
 

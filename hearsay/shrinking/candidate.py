@@ -50,7 +50,7 @@ class Candidate:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Sighting:
+class Symptom:
     """What a failed run tells about its violation, in nanoseconds of its schedule.
 
     Attributes:
@@ -71,7 +71,7 @@ class Move(NamedTuple):
     numbers: tuple[int, ...] = ()
 
 
-def moves(failed: Candidate, sighting: Sighting) -> dict[Move, tuple[Candidate, ...]]:
+def moves(failed: Candidate, symptom: Symptom) -> dict[Move, tuple[Candidate, ...]]:
     """Return the ways to simplify a candidate that failed, the most promising first.
 
     A move has several forms, to be tried in turn, where only a trial can tell whether a fault must
@@ -79,18 +79,18 @@ def moves(failed: Candidate, sighting: Sighting) -> dict[Move, tuple[Candidate, 
     """
     forms = {
         Move(KEEP, kept): tuple(
-            form for form in dict.fromkeys(_keep(failed, sighting, kept)) if form.size < failed.size
+            form for form in dict.fromkeys(_keep(failed, symptom, kept)) if form.size < failed.size
         )
-        for kept in _subsets(failed, sighting)
+        for kept in _subsets(failed, symptom)
     }
     forms |= {move: (form,) for move, form in _refinements(failed) if form != failed}
     return {move: found for move, found in forms.items() if found}
 
 
-def _subsets(failed: Candidate, sighting: Sighting) -> Iterator[tuple[int, ...]]:
+def _subsets(failed: Candidate, symptom: Symptom) -> Iterator[tuple[int, ...]]:
     """Yield the indices of faults that may suffice: first the few nearest to the violation."""
-    began = sighting.began
-    before = sorted(number for number in began if began[number].time <= sighting.seen_ns)
+    began = symptom.began
+    before = sorted(number for number in began if began[number].time <= symptom.seen_ns)
 
     def nearest(time_ns: int) -> list[int]:
         def distance(number: int) -> int:
@@ -99,8 +99,8 @@ def _subsets(failed: Candidate, sighting: Sighting) -> Iterator[tuple[int, ...]]
 
         return sorted(before, key=distance)
 
-    likely, other = nearest(sighting.seen_ns), nearest(sighting.since_ns)
-    if sighting.seen_ns > failed.time_ns:
+    likely, other = nearest(symptom.seen_ns), nearest(symptom.since_ns)
+    if symptom.seen_ns > failed.time_ns:
         likely, other = other, likely  # The final reads miss a write that was lost long before.
     subsets = [likely[:1], likely[:2], likely[:3], [], other[:1], likely[:5], other[:3]]
     subsets += [likely[: len(before) // 2], [n for n in before if n <= max(likely[:3])], before]
@@ -114,9 +114,9 @@ def _subsets(failed: Candidate, sighting: Sighting) -> Iterator[tuple[int, ...]]
     return (tuple(sorted(subset)) for subset in subsets)
 
 
-def _keep(failed: Candidate, sighting: Sighting, kept: Sequence[int]) -> Iterator[Candidate]:
+def _keep(failed: Candidate, symptom: Symptom, kept: Sequence[int]) -> Iterator[Candidate]:
     """Yield the forms of a run with only the ``kept`` faults, which ends after the violation."""
-    began = {index: sighting.began[number] for index, number in enumerate(kept)}
+    began = {index: symptom.began[number] for index, number in enumerate(kept)}
     steps = [failed.steps[number] for number in kept]
     steps = [_wait_less(step, steps, began) for step in steps]
     # Random choices come out differently once other faults are gone.
@@ -128,7 +128,7 @@ def _keep(failed: Candidate, sighting: Sighting, kept: Sequence[int]) -> Iterato
     def ending(chosen: Sequence[Timed]) -> Candidate:
         over_ns = max((step.end_ns for step in chosen), default=0)
         # The final reads show what they showed before, however early they come.
-        seen_ns = sighting.seen_ns if sighting.seen_ns <= failed.time_ns else sighting.since_ns
+        seen_ns = symptom.seen_ns if symptom.seen_ns <= failed.time_ns else symptom.since_ns
         time_ns = min(failed.time_ns, _whole(max(over_ns, seen_ns) + MARGIN_NS))
         return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, over_ns))
 

@@ -13,7 +13,7 @@ from hearsay.histories.op import FOREVER, Nanos
 from hearsay.limits import not_one_of
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import anomalies, read_verdicts
-from hearsay.shrinking.candidate import Sighting
+from hearsay.shrinking.candidate import Symptom
 from hearsay.system_under_test.names import MS
 
 
@@ -40,9 +40,9 @@ def wanted_anomalies(
     return found if anomaly is None else (anomaly,)
 
 
-def sighting_of(
+def symptom_of(
     anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
-) -> Sighting | None:
+) -> Symptom | None:
     """Return when a run first showed ``anomaly`` ("CHECKER: KIND"); ``None`` if it did not."""
     found = [
         one
@@ -64,7 +64,7 @@ def sighting_of(
         for event in events
         if isinstance(event, FaultBegan)
     }
-    return Sighting(since_ns=since - start, seen_ns=max(0, seen - start), began=began)
+    return Symptom(since_ns=since - start, seen_ns=max(0, seen - start), began=began)
 
 
 def start_of(events: Sequence[Event]) -> int:

@@ -17,7 +17,7 @@ from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.shrinking.candidate import Candidate
-from hearsay.shrinking.search import Tally
+from hearsay.shrinking.search import TrialCounts
 
 RUNS_MAX: Final = 30
 """The test makes at most this many runs."""
@@ -60,7 +60,7 @@ def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
 
 
 def pytest_file(
-    options: RunOptions, candidate: Candidate, anomaly: str, tally: Tally, folder: Path
+    options: RunOptions, candidate: Candidate, anomaly: str, tally: TrialCounts, folder: Path
 ) -> str:
     """Return a test that fails while the bug exists, and that may be moved anywhere.
 
@@ -119,7 +119,8 @@ def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "nodes", options.nodes
     for option in OPTIONS.values():
         value = getattr(options, option.field)
-        if option.name not in ("system", "workload", "nodes", "faults") and value != option.default:
+        is_set = value not in (option.default, {})
+        if is_set and option.name not in ("system", "workload", "nodes", "faults"):
             yield option.plural if option.name == "option" else option.identifier, value
 
 

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from hearsay.shrinking.candidate import KEEP, Candidate, Move, Sighting, moves
+from hearsay.shrinking.candidate import KEEP, Candidate, Move, Symptom, moves
 
 MEASUREMENTS: Final = 5
 """The number of fresh trials that measure how often the result fails."""
@@ -36,7 +36,7 @@ _OVERLOOKED: Final = 0.1
 """The accepted chance of giving up a move that fails as often as the candidate it simplifies."""
 
 
-class Trial(NamedTuple):
+class LiveTrial(NamedTuple):
     """A run to make; ``measures`` is true if it counts towards the result's rate."""
 
     number: int
@@ -45,7 +45,7 @@ class Trial(NamedTuple):
 
 
 @dataclass(slots=True)
-class Tally:
+class TrialCounts:
     """The counts of some trials; ``begun`` includes those under way or without a verdict."""
 
     begun: int = 0
@@ -66,8 +66,8 @@ class _Tried:
     """The index that each of its faults had in the original."""
     parent: _Tried | None = None
     move: Move | None = None
-    all: Tally = field(default_factory=Tally)
-    fresh: Tally = field(default_factory=Tally)
+    all: TrialCounts = field(default_factory=TrialCounts)
+    fresh: TrialCounts = field(default_factory=TrialCounts)
     moves: dict[Move, tuple[Candidate, ...]] = field(default_factory=dict)
     spent: Counter[Move] = field(default_factory=Counter)
     """For each move, the trials that are under way or did not fail."""
@@ -89,30 +89,30 @@ class _Tried:
         return self.all.failures > 0 and self.all.passes <= passes_max * self.all.failures
 
 
-class Search:
+class LiveSearch:
     """A search for the smallest candidate that still fails often enough."""
 
     def __init__(
-        self, original: Candidate, sighting: Sighting, is_possible: Callable[[Candidate], bool]
+        self, original: Candidate, symptom: Symptom, is_possible: Callable[[Candidate], bool]
     ) -> None:
         """Begin with a run that failed; only candidates that are possible will be proposed."""
-        self.total = Tally()
+        self.total = TrialCounts()
         self._is_possible = is_possible
         self._original = _Tried(original, tuple(range(len(original.steps))))
         self._tried = {original: self._original}
         self._under_way: dict[int, tuple[_Tried, Move] | None] = {}
-        self._learn(self._original, sighting)
+        self._learn(self._original, symptom)
 
     @property
     def best(self) -> Candidate | None:
         """Return the result so far; ``None`` if no trial has failed yet."""
         return self._result().candidate if self.total.failures else None
 
-    def tally(self, candidate: Candidate, *, fresh: bool) -> Tally:
+    def tally(self, candidate: Candidate, *, fresh: bool) -> TrialCounts:
         """Return the counts of the trials that measured a candidate, or of all its trials."""
         return self._tried[candidate].fresh if fresh else self._tried[candidate].all
 
-    def propose(self, *, is_late: bool = False) -> Trial | None:
+    def propose(self, *, is_late: bool = False) -> LiveTrial | None:
         """Return the next trial, or ``None`` if there is none until another is recorded.
 
         If ``is_late``, the rest of the budget is needed to measure the result.
@@ -134,14 +134,14 @@ class Search:
         tried = self._tried.setdefault(candidate, _Tried(candidate, faults, base, move))
         return self._begin(tried, (base, move))
 
-    def record(self, trial: Trial, sighting: Sighting | None) -> None:
+    def record(self, trial: LiveTrial, symptom: Symptom | None) -> None:
         """Note the verdict of a trial: what its failure showed, or ``None`` if it passed."""
         tried, origin = self._tried[trial.candidate], self._under_way.pop(trial.number)
         for tally in self._tallies(tried, measures=trial.measures):
-            tally.failures += sighting is not None
-            tally.passes += sighting is None
-        if sighting is not None:
-            self._learn(tried, sighting)
+            tally.failures += symptom is not None
+            tally.passes += symptom is None
+        if symptom is not None:
+            self._learn(tried, symptom)
             if origin is not None and tried.is_credible and tried.parent is origin[0]:
                 origin[0].spent[origin[1]] -= 1
         elif origin is None and tried.parent is not None and tried.move is not None:
@@ -149,16 +149,16 @@ class Search:
 
     def _begin(
         self, tried: _Tried, origin: tuple[_Tried, Move] | None = None, *, measures: bool = False
-    ) -> Trial:
+    ) -> LiveTrial:
         for tally in self._tallies(tried, measures=measures):
             tally.begun += 1
         self._under_way[self.total.begun] = origin
-        return Trial(self.total.begun, tried.candidate, measures)
+        return LiveTrial(self.total.begun, tried.candidate, measures)
 
-    def _tallies(self, tried: _Tried, *, measures: bool) -> tuple[Tally, ...]:
+    def _tallies(self, tried: _Tried, *, measures: bool) -> tuple[TrialCounts, ...]:
         return (self.total, tried.all, tried.fresh) if measures else (self.total, tried.all)
 
-    def _learn(self, tried: _Tried, sighting: Sighting) -> None:
+    def _learn(self, tried: _Tried, symptom: Symptom) -> None:
         def lasting(move: Move) -> Move:
             """Name the kept faults as the original does, so that descendants know the move."""
             if move.name != KEEP:
@@ -167,7 +167,7 @@ class Search:
 
         tried.moves = {
             lasting(move): possible
-            for move, forms in moves(tried.candidate, sighting).items()
+            for move, forms in moves(tried.candidate, symptom).items()
             if (possible := tuple(filter(self._is_possible, forms)))
         }
 

@@ -13,7 +13,7 @@ from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
-from hearsay.library.shrink import SECONDS, Shrunk, shrink_live
+from hearsay.library.shrink import SECONDS, ShrinkResult, shrink_live
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.reproduction import describe_size
@@ -63,7 +63,7 @@ class _Progress:
     began: float
     best: Candidate | None = None
 
-    def show(self, now: Shrunk) -> None:
+    def show(self, now: ShrinkResult) -> None:
         trials = now.total.judged + len(now.troubles)
         if not trials:
             size = describe_size(now.original)
@@ -79,7 +79,7 @@ class _Progress:
         self.best = now.best
 
 
-def _conclude(shrunk: Shrunk, console: Console) -> ExitCode:
+def _conclude(shrunk: ShrinkResult, console: Console) -> ExitCode:
     after = f"{shrunk.ending} after {format_count(shrunk.total.judged, 'trial')}"
     if shrunk.troubles:
         console.print(
@@ -106,6 +106,6 @@ def _conclude(shrunk: Shrunk, console: Console) -> ExitCode:
     return ExitCode.INVALID
 
 
-def _rate(shrunk: Shrunk) -> str:
+def _rate(shrunk: ShrinkResult) -> str:
     rate = f"{shrunk.tally.failures} of {format_count(shrunk.tally.judged, 'run')}"
     return f"fails in {rate}" if shrunk.is_measured else f"failed in {rate} of the search"

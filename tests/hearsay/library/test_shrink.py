@@ -79,7 +79,7 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunStore:
     return runs
 
 
-def shrunk(store: RunStore, runs_max: int = 8, **more: Any) -> shrink.Shrunk:
+def shrunk(store: RunStore, runs_max: int = 8, **more: Any) -> shrink.ShrinkResult:
     return shrink.shrink_live(store, store.find("latest"), runs_max=runs_max, jobs=1, **more)
 
 
@@ -119,7 +119,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
 
 
 def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: RunStore) -> None:
-    def interrupt(now: shrink.Shrunk) -> None:
+    def interrupt(now: shrink.ShrinkResult) -> None:
         if now.best is not None:
             assert store.find("latest-failed").schedule_toml.exists()
             raise KeyboardInterrupt

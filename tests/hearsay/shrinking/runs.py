@@ -1,4 +1,4 @@
-"""Candidates and sightings for tests, with times in seconds."""
+"""Candidates and symptoms for tests, with times in seconds."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.op import Nanos as JournalTime
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.schedule import Timed
-from hearsay.shrinking.candidate import Candidate, Sighting
+from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.system_under_test.names import SECOND, Nanos
 
 
@@ -18,8 +18,8 @@ def ns(seconds: float) -> Nanos:
     return Nanos(round(seconds * SECOND))
 
 
-def sighting(candidate: Candidate, seen_ns: int, node: str = "n1") -> Sighting:
-    """Return the sighting of a run in which every fault began in time, and hit ``node``."""
+def symptom(candidate: Candidate, seen_ns: int, node: str = "n1") -> Symptom:
+    """Return the symptom of a run in which every fault began in time, and hit ``node``."""
     began = {
         number: FaultBegan(
             time=JournalTime(one.at_ns),
@@ -30,4 +30,4 @@ def sighting(candidate: Candidate, seen_ns: int, node: str = "n1") -> Sighting:
         )
         for number, one in enumerate(candidate.steps)
     }
-    return Sighting(since_ns=seen_ns, seen_ns=seen_ns, began=began)
+    return Symptom(since_ns=seen_ns, seen_ns=seen_ns, began=began)

@@ -16,7 +16,7 @@ from hearsay.nemesis.target import All, AnyNode, Leader, Named, There
 from hearsay.nemesis.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Move, moves
 from hearsay.system_under_test.names import NodeId
-from tests.hearsay.shrinking.runs import ns, sighting, step
+from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 
 NODES = tuple(NodeId(f"n{number}") for number in range(5))
@@ -30,35 +30,35 @@ def run_of(*steps: Timed, nodes: int = 3) -> Candidate:
 def test_gaps_are_closed_and_overlaps_kept() -> None:
     cut, kill = Isolate(Leader()), Kill(Leader())
     failed = run_of(step(20, 4, cut), step(21, 1, kill), step(50, 1, kill))
-    closed, in_place = moves(failed, sighting(failed, ns(25)))[Move("keep", (0, 1))][:2]
+    closed, in_place = moves(failed, symptom(failed, ns(25)))[Move("keep", (0, 1))][:2]
     assert (closed.steps, closed.time_ns) == ((step(3, 4, cut), step(4, 1, kill)), ns(10))
     assert (in_place.steps, in_place.time_ns) == (failed.steps[:2], ns(27))
 
 
 def test_no_move_keeps_only_what_came_after_the_violation() -> None:
     failed = run_of(step(1, 1, Kill(Leader())), step(50, 1, Kill(Leader())))
-    kept = {move.numbers for move in moves(failed, sighting(failed, ns(5))) if move.name == "keep"}
+    kept = {move.numbers for move in moves(failed, symptom(failed, ns(5))) if move.name == "keep"}
     assert kept == {(), (0,)}
 
 
 def test_a_trigger_is_tried_as_it_is_and_as_a_time() -> None:
     waiting = replace(step(1, 1, Kill(There())), when=Restarts())
     failed = run_of(waiting)
-    forms = moves(failed, sighting(failed, ns(3)))[Move("keep", (0,))]
+    forms = moves(failed, symptom(failed, ns(3)))[Move("keep", (0,))]
     assert forms[0].steps == (replace(waiting, when=Restarts(within_ns=ns(2))),)
     assert forms[-1].steps == (step(1, 1, Kill(N1)),)
 
 
 def test_a_fault_on_a_dropped_node_gets_another() -> None:
     failed = run_of(step(1, 1, Kill(Named((NODES[2], NODES[4])))), nodes=5)
-    (fewer,) = moves(failed, sighting(failed, ns(3)))[Move("nodes", (3,))]
+    (fewer,) = moves(failed, symptom(failed, ns(3)))[Move("nodes", (3,))]
     assert fewer.steps[0].fault == Kill(Named((NODES[2], NODES[1])))
 
 
 @pytest.mark.parametrize(("fault", "may"), [(LoseDisk(AnyNode()), False), (LosePower(All()), True)])
 def test_the_loss_of_a_minority_does_not_become_the_loss_of_all(fault: Fault, may: bool) -> None:
     failed = run_of(step(1, 1, fault))
-    assert (Move("nodes", (1,)) in moves(failed, sighting(failed, ns(3)))) is may
+    assert (Move("nodes", (1,)) in moves(failed, symptom(failed, ns(3)))) is may
 
 
 @pytest.mark.parametrize("seed", deep_after(2, range(20)))
@@ -75,7 +75,7 @@ def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: in
         catalogue=catalogue,
     )
     failed = run_of(*planned.steps[:-1], nodes=5)
-    for forms in [(failed,), *list(moves(failed, sighting(failed, ns(59))).values())[:8]]:
+    for forms in [(failed,), *list(moves(failed, symptom(failed, ns(59))).values())[:8]]:
         for form in forms:
             text = toml_schedule.write(form.schedule)
             assert toml_schedule.read(text, NODES, catalogue) == form.schedule, text

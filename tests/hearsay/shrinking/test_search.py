@@ -11,8 +11,8 @@ import pytest
 from hearsay.nemesis.fault import Fault, Isolate, Kill, Pause
 from hearsay.nemesis.target import AnyNode, Follower, Leader
 from hearsay.shrinking.candidate import Candidate
-from hearsay.shrinking.search import HOPELESS, MEASUREMENTS, Search, Trial
-from tests.hearsay.shrinking.runs import ns, sighting, step
+from hearsay.shrinking.search import HOPELESS, MEASUREMENTS, LiveSearch, LiveTrial
+from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 
 CUT, KILL = Isolate(Leader()), Kill(Leader())
@@ -34,15 +34,15 @@ def searched(
     seed: int = 0,
     original: Candidate = ORIGINAL,
     is_possible: Callable[[Candidate], bool] = lambda _: True,
-) -> tuple[Search, list[Trial]]:
+) -> tuple[LiveSearch, list[LiveTrial]]:
     """Search to the end, four trials at a time; a violation shows at the end of the last kill."""
-    rng, trials, under_way = random.Random(seed), [], deque[Trial]()
+    rng, trials, under_way = random.Random(seed), list[LiveTrial](), deque[LiveTrial]()
 
     def seen_ns(candidate: Candidate) -> int:
         kills = (one.end_ns for one in candidate.steps if isinstance(one.fault, Kill))
         return max(kills, default=candidate.time_ns)
 
-    search = Search(original, sighting(original, seen_ns(original)), is_possible)
+    search = LiveSearch(original, symptom(original, seen_ns(original)), is_possible)
     while True:
         while len(under_way) < 4 and (trial := search.propose()) is not None:
             under_way.append(trial)
@@ -51,7 +51,7 @@ def searched(
         trials.append(done := under_way.popleft())
         assert len(trials) < 1_000
         fails = rng.random() < chance(done.candidate)
-        search.record(done, sighting(done.candidate, seen_ns(done.candidate)) if fails else None)
+        search.record(done, symptom(done.candidate, seen_ns(done.candidate)) if fails else None)
 
 
 def test_the_fault_just_before_the_violation_is_tried_first() -> None:
@@ -109,9 +109,9 @@ def test_impossible_candidates_are_not_tried() -> None:
 
 
 def test_the_end_of_the_budget_goes_to_measuring() -> None:
-    search = Search(ORIGINAL, sighting(ORIGINAL, ns(37)), lambda _: True)
+    search = LiveSearch(ORIGINAL, symptom(ORIGINAL, ns(37)), lambda _: True)
     first = search.propose()
     assert first is not None
-    search.record(first, sighting(first.candidate, ns(5)))
+    search.record(first, symptom(first.candidate, ns(5)))
     rest = list(iter(lambda: search.propose(is_late=True), None))
     assert [one[1:] for one in rest] == [(first.candidate, True)] * MEASUREMENTS

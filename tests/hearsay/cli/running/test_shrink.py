@@ -49,14 +49,14 @@ def test_a_failure_that_needs_no_fault_loses_them_all(tmp_path: Path) -> None:
 
     result = RunStore(tmp_path / "runs").find("latest-failed")
     test = re.sub(r"RUNS = \d+", "RUNS = 1", result.regression_test.read_text())
-    (tmp_path / "test_it.py").write_text(test)
+    (tmp_path / result.regression_test.name).write_text(test)
     assert "1 failed" in pytest_in(tmp_path)
     (tmp_path / "mine.py").write_text(SYSTEM.replace("return Liar", "return Client"))
     assert "1 passed" in pytest_in(tmp_path)
 
 
 def pytest_in(folder: Path) -> str:
-    command = [sys.executable, "-m", "pytest", "-q", "test_it.py"]
+    command = [sys.executable, "-m", "pytest", "-q"]
     return subprocess.run(
         command, cwd=folder, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
     ).stdout
