@@ -22,6 +22,6 @@ def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
 
 
 @pytest.mark.deep
-def test_every_level_finds_a_leader_that_ignores_its_successor() -> None:
+def test_every_level_finds_a_deposed_leader_that_goes_on_leading() -> None:
     plans = (plan_of(seed, CATALOGUE["heartbeat-skips-role"], guided=True) for seed in range(2))
     assert {level for plan in plans for level in levels_that_object(plan)} == set(LEVELS)
