@@ -42,11 +42,12 @@ def shrink_run(chosen: ShrinkOptions, store: Path) -> ExitCode:
             code: ExitCode | None = resolve_name(entry.shrinker)(runs, first, chosen, console)
             if code is not None:
                 return code
+        seconds = chosen.seconds or SECONDS
         shrunk = shrink_live(
             runs,
             first,
             anomaly=chosen.anomaly,
-            seconds=(chosen.seconds or SECONDS) - (monotonic_seconds() - began),
+            seconds=max(seconds / 2, seconds - (monotonic_seconds() - began)),
             runs_max=chosen.runs,
             jobs=chosen.jobs,
             saw=_Progress(console, first, began).show,

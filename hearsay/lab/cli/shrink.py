@@ -51,7 +51,7 @@ def shrink_simulated(
     spent = spent_after(seconds)
     if not record.is_simulated:
         # Live trials may need the other half of the time.
-        found = _failing(first, record, chosen, deadline_after(seconds / 2), console)
+        found = _failing(first, record, chosen, spent_after(seconds / 2), console)
         if found is None:
             return None
         plan, failures = found

@@ -96,6 +96,15 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     assert len(calls_of(RunStore(store).find("latest"))) <= 12
 
 
+@pytest.mark.deep
+def test_live_trials_take_over_if_no_simulated_run_fails(
+    live: RunDirectory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hearsay.lab.cli.shrink.worlds", lambda _: iter(()))
+    done = hearsay_here("shrink", live.path, "--runs", "1", "--jobs", "1", "--store", tmp_path)
+    assert "after 1 trial" in done.stdout, done
+
+
 def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
     options = ("--seeds", "1", "--time", "5", "--jobs", "1", "--keep", "--store", tmp_path)
     kept = hearsay_here("simulate", *options)
