@@ -48,6 +48,7 @@ JOBS_MAX: Final = 8
 TROUBLES_MAX: Final = 8
 """Shrinking ends when this many trials in a row had no verdict."""
 
+_NO_TIME: Final = "reached the --seconds limit"
 _SCRATCH: Final = ".hearsay-trials-"
 
 
@@ -133,7 +134,7 @@ def shrink_live(
                     trials.record(trial, outcome)
                     saw(result.update(search, trials))
                     trials.check()
-            ending = "done" if search.total.begun < runs_max else "reached the --runs limit"
+            ending = trials.ending
         except _Ended as ended:
             ending = str(ended)
         except KeyboardInterrupt:
@@ -163,6 +164,7 @@ class _Trials:
     def __init__(self, search: LiveSearch, seconds: float, runs_max: int, jobs: int) -> None:
         self.failed: dict[Candidate, RunDirectory] = {}
         self.troubles: list[str] = []
+        self.ending = "done"
         self._search = search
         self._seconds, self._runs_max, self._jobs = seconds, runs_max, jobs
         self._deadline = monotonic_seconds() + seconds
@@ -178,8 +180,11 @@ class _Trials:
         trial_s = 0 if best is None else best.time_ns / 1e9 + self._overhead_s
         # One round more, since the trials under way must end first.
         measuring_s = trial_s * (math.ceil(MEASUREMENTS / self._jobs) + 1)
-        is_late = self._deadline - monotonic_seconds() < min(measuring_s, self._seconds / 2)
-        is_late |= runs_left <= min(MEASUREMENTS, self._runs_max // 2)
+        if runs_left <= min(MEASUREMENTS, self._runs_max // 2):
+            self.ending = "reached the --runs limit"
+        elif self._deadline - monotonic_seconds() < min(measuring_s, self._seconds / 2):
+            self.ending = _NO_TIME
+        is_late = self.ending != "done"
         if runs_left <= 0 or (trial := self._search.propose(is_late=is_late)) is None:
             raise StopIteration
         return trial
@@ -198,7 +203,7 @@ class _Trials:
     def check(self) -> None:
         """Raise ``_Ended`` if the time is up, or the system no longer runs at all."""
         if monotonic_seconds() >= self._deadline:
-            raise _Ended("reached the --seconds limit")
+            raise _Ended(_NO_TIME)
         if self._troubles_in_a_row >= TROUBLES_MAX:
             raise _Ended("gave up")
 

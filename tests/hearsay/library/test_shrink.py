@@ -93,7 +93,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     found = shrunk(store)
     assert found.best is not None
     assert [kind_of(step.fault) for step in found.best.steps] == ["tidy"]
-    assert found.is_measured
+    assert (found.ending, found.is_measured) == ("reached the --runs limit", True)
     assert found.tally.failures == found.tally.judged > 1
     assert len(list(store.runs())) == 2
     assert visible(store) == ["latest", "latest-failed", "register"]
