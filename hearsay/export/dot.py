@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import permutations
 from textwrap import wrap
 from typing import Final
 
@@ -80,10 +81,12 @@ def _immediately_before(ops: Sequence[Op]) -> Iterator[tuple[Op, Op]]:
 
     Pairs that follow from other pairs by transitivity are left out.
     """
-    for later in ops:
-        before = [op for op in ops if op.completed < later.invoked]
-        newest = max((op.invoked for op in before), default=0)
-        yield from ((op, later) for op in before if op.completed >= newest)
+    import networkx as nx  # noqa: PLC0415  It takes long to import, and only this export needs it.
+
+    pairs = permutations(range(len(ops)), 2)
+    order = nx.DiGraph((a, b) for a, b in pairs if ops[a].completed < ops[b].invoked)
+    for later, earlier in sorted((b, a) for a, b in nx.transitive_reduction(order).edges):
+        yield ops[earlier], ops[later]
 
 
 def _quoted(text: str) -> str:

@@ -52,7 +52,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     RUNTIME: {CORE, PORTS, HOST, MUTANTS, PROCESSES, OWN_PAGES, PROTOS, *FAULT_INTERFACES, *GRPC}
     | {"starlette", "uvicorn", "cryptography", "grpc_health", "grpc_reflection"}
     | {"prometheus_client"},
-    "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"}
+    "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "networkx", "starlette", "uvicorn"}
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     BUNDLED: {*PUBLIC, "psycopg", "pymongo", "pymysql", "redis"},
