@@ -185,8 +185,12 @@ def zoo(session: nox.Session) -> None:
 
 @nox.session
 def bench(session: nox.Session) -> None:
-    """Compare the built-in cluster with PySyncObj and etcd, by ``benchmarks.cluster``."""
-    session.run(PYTHON, "-m", "benchmarks.cluster", *session.posargs)
+    """Measure whole commands; or run another module of benchmarks/: ``nox -s bench -- switch``.
+
+    Further arguments go to that module.
+    """
+    name, *arguments = session.posargs or ["commands"]
+    session.run(PYTHON, "-m", f"benchmarks.{name}", *arguments)
 
 
 @nox.session

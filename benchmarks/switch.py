@@ -36,16 +36,16 @@ class DirectEtcd(Etcd):
 
     def __init__(self) -> None:
         self._peers = {f"n{number}": ReservedPort() for number in range(NODES)}
-        self._nodes: dict[str, Node] = {}
+        self.nodes: dict[str, Node] = {}
 
     def command(self, node: Node) -> list[str]:
-        self._nodes[node.name] = node
+        self.nodes[node.name] = node
         members = {name: {"peer": port.address} for name, port in self._peers.items()}
         ports = {**node.ports, "peer": int(members[node.name]["peer"].rpartition(":")[2])}
         return super().command(replace(node, members=members, ports=ports))
 
     def connect(self, node: Node) -> Client:
-        return super().connect(self._nodes[node.name])
+        return super().connect(self.nodes[node.name])
 
 
 def main(
