@@ -22,11 +22,9 @@ from hearsay.exit_codes import ExitCode
 from hearsay.files import replace_file, writing
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal import read_journal
-from hearsay.judging.asked import checkers_of
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
-from hearsay.live.stop_on_violation import STOPPED, is_monitored
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
 from hearsay.runs.options import RunOptions
@@ -260,16 +258,9 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
     """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
     options, began = options_of(original, trial.candidate), monotonic_seconds()
     store = RunStore(scratch / str(trial.number))
-    # A measurement runs to its end, as the user's command will.
-    stops = not trial.measures and is_monitored(anomaly.partition(": ")[0], checkers_of(options))
     try:
-        made = make_run(
-            store,
-            options,
-            _Unattended(),
-            schedule=trial.candidate.schedule,
-            stop_on_violation=stops,
-        )
+        # Not with ``stop_on_violation``: its checks hold up the run, and so change the faults.
+        made = make_run(store, options, _Unattended(), schedule=trial.candidate.schedule)
     except (HearsayError, HistoryError, OSError) as error:
         outcome = _Outcome(trouble=str(error))
     else:
@@ -280,7 +271,7 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
 
 
 def _outcome_of(made: JudgedRun, anomaly: str) -> _Outcome:
-    if made.incomplete is not None and not made.incomplete.reason.startswith(STOPPED):
+    if made.incomplete is not None:
         return _Outcome(trouble=f"the run is incomplete: {made.incomplete.reason}")
     if made.exit_code is ExitCode.ENVIRONMENT:
         return _Outcome(trouble=made.sentence)

@@ -25,14 +25,6 @@ STATES_MAX = 20_000
 The limit is small because the run is blocked during the check.
 """
 
-STOPPED = "stopped at a violation"
-"""The reason why such a run is incomplete begins with these words."""
-
-
-def is_monitored(name: str, checkers: Iterable[Checker]) -> bool:
-    """Return whether the violations of the checker ``name`` can be found during a run."""
-    return any(isinstance(one, LinearizabilityChecker) and one.name == name for one in checkers)
-
 
 def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:
     """Return a monitor that checks linearizability while a workload runs.
@@ -85,7 +77,7 @@ class StopOnViolation:
             return
         if anomaly is not None:
             self._monitor = None
-            self._stop(f"{STOPPED}: {anomaly.explanation}")
+            self._stop(f"stopped at a violation: {anomaly.explanation}")
 
     @staticmethod
     def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
