@@ -30,7 +30,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leadership:
-    """The period [from_at, until_at] in which ``node`` led ``term``; nanoseconds on its clock."""
+    """The period [from_at, until_at] in which ``node`` led ``term``; nanoseconds on its clock.
+
+    ``until_at`` may be ``FOREVER`` if no end was seen.
+    """
 
     node: str
     term: int

@@ -145,6 +145,6 @@ def _steps(values: Iterable[tuple[int, T]]) -> tuple[Point[T], ...]:
 
 
 def _leaderships(node: str, roles: Sequence[Point[str]]) -> Iterator[Leadership]:
-    for role, later in pairwise([*roles, *roles[-1:]]):
+    for role, later in pairwise([*roles, Point(FOREVER, NO_ROLE)]):
         if role.value == LEADER:
             yield Leadership(node=node, term=NO_TERM, from_at=role.at, until_at=later.at)

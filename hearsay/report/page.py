@@ -134,6 +134,10 @@ def _render(report: ReportData) -> str:
             configuration={str(name): str(value) for name, value in report.configuration.items()},
             rows=summary_rows(measured, columns),
             faults=faults,
+            # A leader that was deposed before the first call is not on the timeline.
+            leaders=sum(
+                led.from_at <= end and begin <= led.until_at for led in report.cluster.leaderships
+            ),
             unavailable=tuple(
                 UnavailableView(window, _during(window, faults)) for window in measured.unavailable
             ),

@@ -96,7 +96,7 @@ def run_span(data: ReportData) -> tuple[int, int]:
         (note.time for note in data.notes),
     )
     times = chain(
-        (lead.until_at for lead in data.cluster.leaderships),
+        (lead.until_at for lead in data.cluster.leaderships if lead.until_at != FOREVER),
         (boot.at for boot in data.cluster.boots),
     )
     begun = (each.invoked for each in history.ops[:1]), (fault.began for fault in history.faults)

@@ -9,7 +9,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeD
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
-from hearsay.histories.op import Nanos
+from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import pair
 from hearsay.report.life import NO_ROLE, life_of
 from hearsay.report.payload import TextTable, cluster_payload
@@ -73,7 +73,8 @@ def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() ->
     cluster = life(named, (3, Status(term=4)))
     assert cluster.roles["n0"] == (Point(2, "leader"), Point(11, NO_ROLE))
     assert cluster.terms == {"n0": (Point(3, 4),), "n1": ()}
-    assert [led.node for led in cluster.leaderships] == ["n0", "n1"]
+    periods = [(led.node, led.from_at, led.until_at) for led in cluster.leaderships]
+    assert periods == [("n0", 2, 11), ("n1", 14, FOREVER)]
 
 
 def test_a_trace_of_roles_alone_comes_first_and_gets_its_outages_from_the_journal() -> None:

@@ -13,15 +13,16 @@ from html.parser import HTMLParser
 
 import pytest
 
-from hearsay.checker.raft.life import Boot, ClusterLife, End, Point
+from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid
 from hearsay.errors import ReportError
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos
+from hearsay.histories.op import FOREVER, Nanos
 from hearsay.report.data import ReportData
 from hearsay.report.page import ANOMALIES_MAX, anomaly_views, headline, render
+from hearsay.report.payload import run_span
 from tests.checker.verdicts import valid
 from tests.hearsay.report.hostile import hostile_report
 from tests.hearsay.report.synthetic import (
@@ -307,3 +308,15 @@ def test_lives_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> Non
     assert (unpacked(n0["logIndex"]["value"]), unpacked(n0["logTerm"]["value"])) == ([4], [2])
     assert [names[source] for source in unpacked(n0["sources"]["value"])] == ["n1"]
     assert unpacked(n1["terms"]["at"]) == []
+
+
+def test_only_the_leaders_on_the_timeline_are_counted() -> None:
+    report = valid_report()
+    begin, end = run_span(report)
+    periods = ((begin - 9, begin - 5), (begin - 4, FOREVER), (begin + 1, end), (end + 1, end + 2))
+    leaderships = tuple(
+        Leadership(node="n0", term=term, from_at=from_at, until_at=until_at)
+        for term, (from_at, until_at) in enumerate(periods)
+    )
+    page = render(replace(report, cluster=replace(report.cluster, leaderships=leaderships)))
+    assert "<dt>Leaders elected</dt><dd>2</dd>" in page
