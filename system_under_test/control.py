@@ -86,9 +86,11 @@ class Staffed(Protocol):
 
 @runtime_checkable
 class SlowToStart(Protocol):
-    """A system whose nodes may still be starting when ``Killable.start`` has returned."""
+    """A system whose nodes may still be starting when ``Killable.start`` returns, or have died."""
 
     def starting(self) -> Collection[NodeId]: ...
+
+    def running_nodes(self) -> Collection[str]: ...
 
 
 @runtime_checkable

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Protocol, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
@@ -16,6 +16,7 @@ from hearsay.system_under_test.control import (
     Killable,
     Moment,
     Pausable,
+    SlowToStart,
     Terminable,
     together,
 )
@@ -29,7 +30,7 @@ class EndingFault(NodeFault, frozen=True):
 
     async def undo(self, nodes: Sequence[NodeId], system: Killable) -> Evidence:
         await system.start(*nodes)
-        return Evidence(f"restarted {', '.join(nodes)}")
+        return _restarts(nodes, system)
 
 
 class Kill(EndingFault, frozen=True, tag="kill"):
@@ -128,8 +129,8 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     async def undo(self, nodes: Sequence[NodeId], system: _CrashableKillable) -> Evidence:
         did = {node: await system.let_live(node) for node in nodes}
         await system.start(*nodes)
-        ended = ", ".join(node for node in nodes if did[node].effect)
-        said = Evidence(f"restarted {ended}" if ended else "no node reached the crash point")
+        ended = [node for node in nodes if did[node].effect]
+        said = _restarts(ended, system) if ended else Evidence("no node reached the crash point")
         return Evidence(together((*did.values(), said)).words, effect=bool(ended))
 
     def _when(self) -> str:
@@ -138,3 +139,14 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
 
 
 ProcessFault: TypeAlias = Kill | Terminate | Pause | CrashAt
+
+
+def _restarts(nodes: Sequence[NodeId], system: Killable) -> Evidence:
+    """Say what has become of ``nodes``, which were just started again."""
+    alive: Collection[str] = nodes
+    if isinstance(system, SlowToStart):
+        alive = {*system.running_nodes(), *system.starting()}
+    up = ", ".join(node for node in nodes if node in alive)
+    down = ", ".join(node for node in nodes if node not in alive)
+    said = (up and f"restarted {up}", down and f"{down} died while starting")
+    return Evidence("; ".join(filter(None, said)))

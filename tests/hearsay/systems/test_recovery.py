@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, System
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.target import All
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems import processes
 from hearsay.systems.processes import SystemRunner
@@ -105,3 +107,15 @@ async def test_a_node_that_ends_before_the_run_says_why(
     with pytest.raises(ProcessFailed, match=said) as failed:
         await SystemRunner(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
     assert "earlier process" not in str(failed.value)
+
+
+async def test_the_end_of_a_fault_says_if_the_node_died_while_starting(tmp_path: Path) -> None:
+    scripted, kill = Scripted(LISTENS), Kill(All())
+    scripted.refusals_left = 0
+    async with SystemRunner(scripted, 1, tmp_path, random.Random(1)) as system:
+        await kill.do(system.nodes[0], system)
+        assert (await kill.undo(system.nodes, system)).words == "restarted n0"
+        await kill.do(system.nodes[0], system)
+        scripted.script = LISTENS.replace("while True", "for _ in range(3)")
+        scripted.refusals_left = 1_000_000
+        assert (await kill.undo(system.nodes, system)).words == "n0 died while starting"
