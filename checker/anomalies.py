@@ -19,7 +19,7 @@ _REPLICATION: Final = {
     "state-machine determinism": "the same entry, applied to the same state, must give the same "
     "result",
     "one vote a term": "a node may vote for only one candidate in each term",
-    "terms never go back": "a node must not return to an earlier term, even after losing its disk",
+    "terms never go back": "a node must not return to an earlier term, even after a restart",
     "commit points never go back": "a node's commit point must not move back",
     "commit point within the log": "a node may commit only entries that are in its log",
     "commit rule": "a leader may commit an entry only once a majority has it on disk, and entries "

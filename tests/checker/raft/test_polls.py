@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import record_polls
@@ -293,6 +294,10 @@ def test_an_anomaly_has_both_logs(name: str, differs_at: int, left: str, right: 
     assert anomaly.logs.differs_at == differs_at
     assert [entry.digest for entry in anomaly.logs.left.entries] == left.split()
     assert [entry.digest for entry in anomaly.logs.right.entries] == right.split()
+
+
+def test_the_rule_on_terms_does_not_forbid_what_a_wiped_disk_excuses() -> None:
+    assert "disk" not in rule_broken_by(Invariant.TERMS.kind)
 
 
 def test_an_anomaly_names_its_polls() -> None:
