@@ -15,13 +15,19 @@ from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, 
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.quantities import counted_phrase
 
-_EVENTS_PER_LOOK: Final = 4_096
+EVENTS_PER_LOOK: Final = 4_096
+"""A check of traces looks at its deadline once in this many events."""
+
+
+class OutOfTime(Exception):
+    """A ``Source`` has stopped at its deadline; the message says how far it got."""
 
 
 Source: TypeAlias = Callable[[Ledger], Observations]
 """A function that enters the facts of some evidence in a ledger, and says what it has used.
 
-It reports what one node alone shows to ``ledger.findings``, and calls ``ledger.finish``.
+It reports what one node alone shows to ``ledger.findings``, and calls ``ledger.finish``.  It
+may raise ``OutOfTime``.
 """
 
 
@@ -30,15 +36,21 @@ def check_invariants(sources: Iterable[Source]) -> Verdict | None:
 
     Returns:
         ``Invalid`` or ``Valid``, whose ``scope`` says which invariants these were; ``None`` if
-        there was evidence for none.
+        there was evidence for none.  If a source ran out of time, all but ``Invalid`` becomes
+        ``Inconclusive``.
     """
     findings = Violations()
     leaders: dict[int, Witness] = {}
-    seen = [source(Ledger(findings, leaders)) for source in sources]
+    seen, unfinished = [], None
+    for source in sources:
+        try:
+            seen.append(source(Ledger(findings, leaders)))
+        except OutOfTime as stop:
+            unfinished = Inconclusive(Cause.TIME_LIMIT, str(stop))
     if findings:
         return Invalid(findings.anomalies(), scope=findings.scope())
-    if not findings.checked:
-        return None
+    if unfinished is not None or not findings.checked:
+        return unfinished
     seen = [each for each in seen if each.used]
     observed = Observations(
         used=sum(each.used for each in seen), what=", ".join(each.what for each in seen)
@@ -63,7 +75,7 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
     """
     monitor = RaftMonitor()
     for count, (_, node, event) in enumerate(merge(*_streams(traces), key=_time)):
-        if count % _EVENTS_PER_LOOK == 0 and budget.deadline():
+        if count % EVENTS_PER_LOOK == 0 and budget.deadline():
             return _cut_short(monitor, Cause.TIME_LIMIT, f"after {count:,} events")
         try:
             monitor.feed(node, event)

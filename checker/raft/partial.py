@@ -12,7 +12,9 @@ from typing import Final
 
 import msgspec
 
+from hearsay.checker.base import Deadline, never
 from hearsay.checker.raft.findings import Invariant, Witness
+from hearsay.checker.raft.invariants import EVENTS_PER_LOOK, OutOfTime
 from hearsay.checker.raft.known_log import KnownLog
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
 from hearsay.checker.verdict import Observations
@@ -28,6 +30,7 @@ def record_steps(
     *,
     tells_restarts: bool = False,
     forgetful: Collection[str] = (),
+    deadline: Deadline = never,
 ) -> Observations:
     """Enter the facts of ``traces`` in ``ledger``.  Cost: O(n) in the number of steps.
 
@@ -35,12 +38,16 @@ def record_steps(
         traces: The steps of each node; none for a node that wrote nothing.
         tells_restarts: Every restart has a ``booted``, even in a trace without any.
         forgetful: The nodes whose disks were damaged or wiped; they may forget anything.
+
+    Raises:
+        OutOfTime: The ``deadline`` has passed.
     """
     kinds = [{step.type for step in steps} for steps in traces.values()]
     appending = sum("appended" in each for each in kinds)
     # Where one log leaps, there are batches or snapshots that no trace tells of.  These may replace
     # entries unnoticed in the other logs, too.
     follows_logs = not any(map(_leaps, traces.values()))
+    count = 0
     for (node, steps), told in zip(traces.items(), kinds, strict=True):
         habits = _Habits(
             tells_restarts=tells_restarts or "booted" in told,
@@ -52,10 +59,13 @@ def record_steps(
         reader = _Node(ledger, habits)
         for step in steps:
             reader.take(step)
+            count += 1
+            if count % EVENTS_PER_LOOK == 0 and deadline():
+                raise OutOfTime(f"after {count:,} events")
     # A leader that commits leaves its term in its own trace, and in the logs of a majority.
     all_tell = all(each & {"role_changed", "appended"} for each in kinds)
     ledger.finish(knows_all_terms=all_tell or 2 * appending > len(kinds))
-    return Observations(used=sum(map(len, traces.values())), what="node events")
+    return Observations(used=count, what="node events")
 
 
 def _leaps(steps: Sequence[PartialEvent]) -> bool:

@@ -79,10 +79,12 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
     warnings += [*written.warnings, *shortfalls(record, journal.events, history)]
+    # This check takes linear time, so it comes before the searches that may use up the budget.
+    invariants = judge_invariants(run, journal.events, written, budget)
     verdicts = judge_all({each.name: each for each in checkers}, history, budget)
     checks = checks_of_journal(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
-    verdicts |= judge_invariants(run, journal.events, written)
+    verdicts |= invariants
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():

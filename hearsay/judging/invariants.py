@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import Source, check_invariants
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Verdict
@@ -16,13 +17,13 @@ from hearsay.runs.store import RunDirectory
 
 
 def judge_invariants(
-    run: RunDirectory, events: Sequence[Event], traces: NodeTraces
+    run: RunDirectory, events: Sequence[Event], traces: NodeTraces, budget: Budget
 ) -> dict[str, Verdict]:
     """Return the verdict on the invariants by its name; nothing if none could be checked.
 
     ``events`` is the journal of ``run``.  Raises ``HistoryError`` if the evidence is malformed.
     """
-    sources: list[Source] = [traces.record]
+    sources: list[Source] = [partial(traces.record, deadline=budget.deadline)]
     if run.polls.exists():
         sources.append(partial(record_polls, list(read_polls(run.polls)), events))
     verdict = run_guarded(partial(check_invariants, sources))

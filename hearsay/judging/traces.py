@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.checker.base import Deadline
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial import record_steps
 from hearsay.checker.verdict import Observations
@@ -42,10 +43,14 @@ class NodeTraces:
     def is_timed(self) -> bool:
         return any(step.at is not None for steps in self.steps.values() for step in steps)
 
-    def record(self, ledger: Ledger) -> Observations:
+    def record(self, ledger: Ledger, deadline: Deadline) -> Observations:
         """Enter their facts in ``ledger``; this is a source for ``check_invariants``."""
         return record_steps(
-            self.steps, ledger, tells_restarts=self.tells_restarts, forgetful=self.forgetful
+            self.steps,
+            ledger,
+            tells_restarts=self.tells_restarts,
+            forgetful=self.forgetful,
+            deadline=deadline,
         )
 
     def events(self) -> dict[str, Sequence[NodeEvent]]:

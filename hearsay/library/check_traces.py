@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 from hearsay.checker.base import Budget
@@ -23,7 +24,7 @@ def judge_traces(directory: Path, budget: Budget, *, are_complete: bool) -> Judg
         events = {node: read_trace(path).events for node, path in files.items()}
         verdict = check_traces(events, budget=budget)
     else:
-        verdict = check_invariants([traces.record])
+        verdict = check_invariants([partial(traces.record, deadline=budget.deadline)])
     return Judgement(
         verdicts={"raft": verdict or Inconclusive(Cause.NOTHING_TO_CHECK, UNDECIDED)},
         history=History(()),

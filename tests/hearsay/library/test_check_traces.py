@@ -8,10 +8,14 @@ from pathlib import Path
 import pytest
 
 import hearsay
+from hearsay.checker.base import Budget
+from hearsay.checker.raft.invariants import EVENTS_PER_LOOK
+from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.partial_trace import schema
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal import write_trace
+from hearsay.library.check_traces import judge_traces
 from hearsay.runs.verdict_file import read_verdicts
 from tests.checker.raft.scripts import healthy
 from tests.golden_files import GoldenFiles
@@ -114,3 +118,13 @@ def test_only_complete_traces_prove_something_by_an_absent_event(tmp_path: Path)
 def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
     path = ROOT / "histories" / "cluster" / "trace.schema.json"
     golden.check(path, json.dumps(schema(), indent=1) + "\n")
+
+
+@pytest.mark.parametrize(("other", "kind"), [(BOOTS, Inconclusive), (LEADS, Invalid)])
+def test_the_deadline_cuts_a_check_short_but_keeps_what_it_found(
+    tmp_path: Path, other: str, kind: type[Verdict]
+) -> None:
+    write(tmp_path, other, f"{LEADS}\n" * EVENTS_PER_LOOK)
+    late = judge_traces(tmp_path, Budget(deadline=lambda: True), are_complete=False)
+    assert isinstance(late.verdicts["raft"], kind)
+    assert judge_traces(tmp_path, Budget(), are_complete=False).exit_code == (other == LEADS)
