@@ -36,6 +36,7 @@ from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.cost import expected_seconds
 from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.limits import seeds_of
@@ -57,6 +58,9 @@ from hearsay.workers import Pool
 CHECK_SECONDS: Final = 60.0
 ANNOUNCED_FROM: Final = 1_000
 """If there are at least this many seeds, progress is printed even to a file or a pipe."""
+PLANS_SAMPLED: Final = 30
+"""The time for all seeds is estimated from the plans of the first ones."""
+_UNITS: Final = ((3_600, "h"), (60, "min"), (1, "s"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,10 +174,11 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
     """Run and judge every seed, and return the worst exit code of all."""
     console = Terminal()
     seeds, explorer = chosen.range(), explorer_of(chosen.explore)
-    draw_plan(seeds[0], chosen.given)  # Reports impossible options before anything runs.
     jobs = min(chosen.jobs or cores(), len(seeds))
+    expectation = describe_cost(chosen, min(jobs, cores()))  # It also reports impossible options.
     if remark := remark_on_one_seed(chosen.seeds):
         console.print(remark)
+    console.print(expectation, style="dim")
     clock, tally = RunClock(), SeedTotals()
     trials = (Trial(seed, explorer(draw_plan(seed, chosen.given))) for seed in seeds)
     with interrupted_once():
@@ -192,6 +197,19 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
         console.print("interrupted", style="yellow")
         tally.codes.append(ExitCode.INCONCLUSIVE)
     return worst(tally.codes)
+
+
+def describe_cost(chosen: SimulateOptions, busy_cores: int) -> str:
+    """Return a line that says how long all seeds should take."""
+    seeds = chosen.range()
+    sample = [draw_plan(seed, chosen.given) for seed in seeds[:PLANS_SAMPLED]]
+    seconds = expected_seconds(sample, len(seeds), busy_cores)
+    size, unit = next((each for each in _UNITS if seconds >= 2 * each[0]), _UNITS[-1])
+    unless = ", unless failures end it early" if chosen.failures_max < len(seeds) else ""
+    return (
+        f"{format_count(len(seeds), 'seed')} on {format_count(busy_cores, 'core')} should take"
+        f" about {seconds / size:,.0f} {unit}{unless}"
+    )
 
 
 def remark_on_one_seed(text: str) -> str:
