@@ -85,10 +85,10 @@ def etcd(folder: Path, scale: float) -> Iterator[Figure]:
     """Measure a run of etcd, then make its calls again with nothing but the client."""
     require("etcd", package="etcd-server")
     rate = highest_rate(folder, SECONDS * scale, "--system", "etcd")
+    yield Figure(what="etcd", measured=f"{rate:,.0f} calls/s", wanted="2,000, if etcd gives that")
     journal = max(folder.rglob("journal.jsonl"), key=lambda path: path.stat().st_mtime)
     calls = [op.call for op in history_of(read_journal(journal)).ops]
     bare = asyncio.run(bare_etcd_rate(folder, SECONDS * scale, itertools.cycle(calls)))
-    yield Figure(what="etcd", measured=f"{rate:,.0f} calls/s", wanted="2,000, if etcd gives that")
     yield Figure(
         what="etcd, relative to its client without Hearsay",
         measured=f"{100 * rate / bare:.0f} % of {bare:,.0f} calls/s",
