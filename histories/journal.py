@@ -59,17 +59,19 @@ class JournalWriter:
             raise UnwritableHistory(str(path), error.strerror or str(error)) from error
         self.write(opened)
 
-    def write(self, event: Event) -> None:
-        """Append one event as a line.  Raises UnwritableHistory."""
+    def write(self, *events: Event) -> None:
+        """Append each event as a line, all with one system call.  Raises UnwritableHistory."""
         if self._failure is not None:
             raise UnwritableHistory(str(self._path), self._failure)
+        lines = bytearray()
+        for event in events:
+            try:
+                lines += encode_event(event) + b"\n"
+            except (ValueError, TypeError, OverflowError) as error:  # The caller's fault.
+                raise UnwritableHistory(str(self._path), f"{event!r}: {error}") from error
         try:
-            line = encode_event(event) + b"\n"
-        except (ValueError, TypeError, OverflowError) as error:  # not a JSON value: caller's fault
-            raise UnwritableHistory(str(self._path), f"{event!r}: {error}") from error
-        try:
-            while line:  # one iteration, unless the disk is nearly full
-                line = line[os.write(self._descriptor, line) :]
+            while lines:  # one iteration, unless the disk is nearly full
+                del lines[: os.write(self._descriptor, lines)]
         except OSError as error:
             self._failure = error.strerror or str(error)
             raise UnwritableHistory(str(self._path), self._failure) from error

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 from operator import is_
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import msgspec
 from msgspec import Struct, structs
@@ -22,6 +22,7 @@ from hearsay.histories.call import (
     VALUE_FIELDS,
     Call,
     Ok,
+    StockCall,
     StoredCall,
     Txn,
     Value,
@@ -31,6 +32,7 @@ from hearsay.histories.call import (
 from hearsay.histories.values import freeze
 
 _PLAIN: Final = frozenset({int, str, bool, type(None)})
+_STOCK: Final = frozenset(get_args(StockCall))
 
 
 def to_json(value: Any) -> Any:
@@ -39,9 +41,13 @@ def to_json(value: Any) -> Any:
     Raises:
         NotAValue: Some part of it cannot be recorded.
     """
-    if type(value) in _PLAIN:
+    if (kind := type(value)) in _PLAIN:
         return value
-    if type(value) is tuple:
+    if kind is Ok and _PLAIN.issuperset(map(type, value.values)):
+        return value
+    if kind in _STOCK and _PLAIN.issuperset(map(type, structs.astuple(value))):
+        return value
+    if kind is tuple:
         return value if _PLAIN.issuperset(map(type, value)) else _each_to_json(value)
     match value:
         case Struct() if not isinstance(value, StoredCall):

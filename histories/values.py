@@ -108,6 +108,8 @@ def freeze_call(call: object) -> Call:
 
 def freeze_outcome(outcome: Ok) -> Ok:
     """Return ``outcome`` with its answers frozen.  Raises NotAValue."""
+    if type(outcome.values) is tuple and _ATOMS.issuperset(map(type, outcome.values)):
+        return outcome
     if not isinstance(outcome.values, tuple | list):
         raise NotAValue(f"Ok takes a tuple of answers: write Ok(({outcome.values!r:.60},))")
     values = freeze(outcome.values)

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final, assert_never
+
+from msgspec import Struct
 
 from hearsay.histories.call import (
     Call,
@@ -121,8 +122,7 @@ class ConvergentWorkload(MixedWorkload):
         return self.consistency is Promise.EVENTUAL
 
 
-@dataclass(frozen=True, slots=True)
-class Key:
+class Key(Struct, frozen=True):
     """The generator's state for one key that is currently in use.
 
     ``calls`` is the number of calls made on it so far; ``in_flight`` of them have not completed.
@@ -141,8 +141,7 @@ class Key:
         return self.calls + 1
 
 
-@dataclass(frozen=True, slots=True)
-class KeyedCalls:
+class KeyedCalls(Struct, frozen=True):
     """An endless generator: it picks one of the active ``keys``; the workload makes the call."""
 
     workload: KeyedWorkload
@@ -167,8 +166,9 @@ class KeyedCalls:
         return Invoke(context.free[0], call), self._with(at, after, draws)
 
     def update(self, completion: Completion) -> Generator:
+        name = completion.call.key
         for at, key in enumerate(self.keys):
-            if key.name == completion.call.key:
+            if key.name == name:
                 after = Key(key.name, key.calls, key.in_flight - 1, _observed(completion, key))
                 return self._with(at, after, self.draws)
         return self  # The key was retired while the call was in flight.
@@ -178,8 +178,9 @@ class KeyedCalls:
         if key.calls == self.workload.ops_per_key:
             key = _fresh(next_number)
             next_number += 1
-        keys = (*self.keys[:at], key, *self.keys[at + 1 :])
-        return KeyedCalls(self.workload, keys, next_number, draws)
+        keys = list(self.keys)
+        keys[at] = key
+        return KeyedCalls(self.workload, tuple(keys), next_number, draws)
 
 
 def pick(distribution: KeyDistribution, count: int, number: int) -> int:

@@ -22,6 +22,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from hearsay.checker.models.locks import FencedMutex
 from hearsay.histories.call import (
     Acquire,
@@ -81,7 +83,7 @@ class LockCalls:
         for each in self.due:
             free.pop(_owner(each.release) % context.concurrency, None)
         idle = tuple(process for process in context.free if process in free.values())
-        step, acquire = self.acquire.next(replace(context, free=idle))
+        step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
             later = (each.at for each in self.due if each.at > context.now)
             step = Pending(min((step.until, *later)))

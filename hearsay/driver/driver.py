@@ -226,8 +226,12 @@ class Driver:
     def record_completion(
         self, process: ProcessId, outcome: Outcome, now: Nanos
     ) -> tuple[Effect, ...]:
-        """Record the outcome of a call; if the call has timed out, it stays indeterminate."""
-        self._advance(now)
+        """Record the outcome of a call; if the call has timed out, it stays indeterminate.
+
+        ``now`` may have been read beside the call.  If another input has overtaken this one, the
+        call ends at the time of that input, so that the journal's times never go back.
+        """
+        self._advance(now := max(now, self._now))
         waiting = self._in_flight.get(process)
         if waiting is None:
             return ()

@@ -6,75 +6,66 @@ A live or simulated run performs them in order, and reports each result by calli
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TypeAlias
+
+from msgspec import Struct
 
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import Nanos, ProcessId
 
 
-@dataclass(frozen=True, slots=True)
-class WriteEvent:
+class WriteEvent(Struct, frozen=True):
     """Write ``event`` to the journal before the next effect."""
 
     event: Event
 
 
-@dataclass(frozen=True, slots=True)
-class OpenClient:
+class OpenClient(Struct, frozen=True):
     """Open a client for a new process; ``contact`` is the index of the node to try first."""
 
     process: ProcessId
     contact: int
 
 
-@dataclass(frozen=True, slots=True)
-class CloseClient:
+class CloseClient(Struct, frozen=True):
     """Close the client of a process that makes no more calls, abandoning any call in flight."""
 
     process: ProcessId
 
 
-@dataclass(frozen=True, slots=True)
-class Dispatch:
+class Dispatch(Struct, frozen=True):
     """A request to send ``call`` to the system, and to call ``Driver.record_completion``."""
 
     process: ProcessId
     call: Call
 
 
-@dataclass(frozen=True, slots=True)
-class Inject:
+class Inject(Struct, frozen=True):
     """Inject a fault, then call ``Driver.record_injection``, or ``record_miss`` on failure."""
 
     fault: int
 
 
-@dataclass(frozen=True, slots=True)
-class Undo:
+class Undo(Struct, frozen=True):
     """Undo a fault, then call ``Driver.undone``; pass any error to ``Driver.record_note``."""
 
     fault: int
 
 
-@dataclass(frozen=True, slots=True)
-class Hurry:
+class Hurry(Struct, frozen=True):
     """Let the ``Undo`` that is under way return without waiting for the nodes that it starts."""
 
 
-@dataclass(frozen=True, slots=True)
-class HealCluster:
+class HealCluster(Struct, frozen=True):
     """Undo every fault and start every node, then call ``Driver.record_healing``."""
 
 
-@dataclass(frozen=True, slots=True)
-class ProbeConnectivity:
+class ProbeConnectivity(Struct, frozen=True):
     """Check whether all links work and all nodes answer; then call ``Driver.record_probe``."""
 
 
-@dataclass(frozen=True, slots=True)
-class AwaitSettled:
+class AwaitSettled(Struct, frozen=True):
     """Wait for all nodes to agree on one leader and one log, but not beyond the time ``until``.
 
     Pass the result to ``Driver.record_settling``.
@@ -83,15 +74,13 @@ class AwaitSettled:
     until: Nanos
 
 
-@dataclass(frozen=True, slots=True)
-class WaitUntil:
+class WaitUntil(Struct, frozen=True):
     """Call ``Driver.poll`` at ``time`` at the latest; any earlier input also calls for a poll."""
 
     time: Nanos
 
 
-@dataclass(frozen=True, slots=True)
-class Finished:
+class Finished(Struct, frozen=True):
     """The run is over; ``problem`` says why it is incomplete ("interrupted"), if it is."""
 
     problem: str | None

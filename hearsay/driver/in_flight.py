@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from hearsay.histories.call import Call
 from hearsay.histories.op import Nanos, ProcessId
 
 
-@dataclass(frozen=True, slots=True)
-class CallInFlight:
+class CallInFlight(Struct, frozen=True):
     """A call that has not returned.  ``op`` is the number of its operation in the journal."""
 
     op: int

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
+from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, assert_never
 
 from msgspec.structs import replace
@@ -27,7 +28,7 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.errors import EnvironmentFailure
-from hearsay.histories.call import Call
+from hearsay.histories.call import Call, Outcome
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
@@ -75,7 +76,7 @@ class LiveRun:
         self._clock = clock
         self.watcher = watcher
         self._clients: dict[ProcessId, OperationClient] = {}
-        self._calls: dict[ProcessId, asyncio.Task[None]] = {}
+        self._completions: list[tuple[int, ProcessId, Outcome]] = []
         self._closing: set[asyncio.Task[None]] = set()
         self._nemesis = NemesisSteps(
             driver=driver,
@@ -110,7 +111,7 @@ class LiveRun:
             self._obey(self._driver.start(self._clock.now()))
             phase: Phase | None = None
             while not self._driver.finished:
-                self._obey(self._driver.poll(self._clock.now()))
+                self._obey(self._next_batch())
                 if self._driver.phase is not phase and self._driver.phase is not None:
                     phase = self._driver.phase
                     self.watcher.enter_phase(phase, self._driver.phase_over)
@@ -120,8 +121,8 @@ class LiveRun:
         finally:
             self._system.on_death = None
             nemesis.cancel()
-            for call in self._calls.values():
-                call.cancel()
+            for client in self._clients.values():
+                client.abandon()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
         is_explained = self._problem in self._interrupts or self._driver.mistake is not None
@@ -149,20 +150,36 @@ class LiveRun:
 
     # --- effects ---------------------------------------------------------------
 
-    def _obey(self, effects: tuple[Effect, ...]) -> None:
+    def _next_batch(self) -> list[Effect]:
+        """Report the calls that have ended; return the effects of that, and all that are due."""
+        effects: list[Effect] = []
+        completions, self._completions = sorted(self._completions), []
+        for at_ns, process, outcome in completions:
+            ended = Nanos(at_ns - self._clock.began_at)
+            effects += self._driver.record_completion(process, outcome, ended)
+        while True:  # At a high rate, more calls fall due while the driver makes these.
+            *due, last = self._driver.poll(self._clock.now())
+            effects += (*due, last)
+            if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
+                return effects
+
+    def _obey(self, effects: Iterable[Effect]) -> None:
+        """Perform ``effects``; their events are written at once, and only then are calls sent."""
+        events: list[Event] = []
+        calls: dict[ProcessId, Call] = {}
         for effect in effects:
             match effect:
-                case WriteEvent(event=event):
-                    if isinstance(event, Completed):
+                case WriteEvent():
+                    if isinstance(event := effect.event, Completed):
                         event = replace(event, node=self._clients[event.process].asked)
-                    self._journal.write(event)
-                    self.watcher.saw(event)
+                    events.append(event)
+                case Dispatch():
+                    calls[effect.process] = effect.call
                 case OpenClient(process=process, contact=contact):
                     self._clients[process] = self._system.client(process, contact)
                 case CloseClient(process=process):
+                    calls.pop(process, None)
                     self._close(process)
-                case Dispatch(process=process, call=call):
-                    self._calls[process] = self._task(self._call(process, call))
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.put_nowait(effect)
                 case Hurry():
@@ -173,19 +190,26 @@ class LiveRun:
                     self._problem = problem
                 case _:
                     assert_never(effect)
+        self._journal.write(*events)
+        for process, call in calls.items():
+            self._clients[process].send(call, partial(self._complete, process))
+        for event in events:
+            self.watcher.saw(event)
 
     def _tell(self, effects: tuple[Effect, ...]) -> None:
         self._obey(effects)
         self._input.set()
 
     async def _wait_for_input(self) -> None:
-        if not self._driver.finished:
-            seconds = max(0, self._wait_until - self._clock.now()) / 1e9
-            try:
-                async with asyncio.timeout(seconds):
-                    await self._input.wait()
-            except TimeoutError:
-                pass
+        if self._driver.finished:
+            return
+        seconds = 0 if self._input.is_set() else (self._wait_until - self._clock.now()) / 1e9
+        self._input.clear()  # Even with input at hand, the other tasks get their turn.
+        timer = asyncio.get_running_loop().call_later(seconds, self._input.set)
+        try:
+            await self._input.wait()
+        finally:
+            timer.cancel()
         self._input.clear()
 
     def _task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -201,15 +225,14 @@ class LiveRun:
 
     # --- calls -----------------------------------------------------------------
 
-    async def _call(self, process: ProcessId, call: Call) -> None:
-        outcome = await self._clients[process].call(call)
-        self._calls.pop(process, None)
-        self._tell(self._driver.record_completion(process, outcome, self._clock.now()))
+    def _complete(self, process: ProcessId, outcome: Outcome, at_ns: int) -> None:
+        self._completions.append((at_ns, process, outcome))
+        self._input.set()
 
     def _close(self, process: ProcessId) -> None:
-        if (call := self._calls.pop(process, None)) is not None:
-            call.cancel()
-        closing = self._task(self._clients.pop(process).close())
+        client = self._clients.pop(process)
+        client.abandon()
+        closing = self._task(client.close())
         self._closing.add(closing)
         closing.add_done_callback(self._closing.discard)
 

@@ -17,6 +17,9 @@ DeathWatch = Callable[[str, str, tuple[str, ...]], None]
 The exit description is a text such as "was killed by SIGSEGV".
 """
 
+Done = Callable[[Outcome, int], None]
+"""A callback for the end of a call: its outcome, and the ``monotonic_ns`` taken beside the call."""
+
 
 class OperationClient(Protocol):
     """A client of the system under test: it makes the calls of one process, one at a time."""
@@ -25,12 +28,24 @@ class OperationClient(Protocol):
     def asked(self) -> str:
         """Return the last node contacted for the latest call; "" before the first call."""
 
-    async def call(self, call: Call) -> Outcome:
-        """Send ``call`` to the system and return its outcome.
+    def send(self, call: Call, done: Done) -> None:
+        """Send ``call`` to the system; ``done`` is called later, unless it is abandoned.
 
         Whatever goes wrong in the system or in a user's code is an outcome.  An exception is
-        Hearsay's own trouble, and ends the run.
+        Hearsay's own trouble: it goes to the event loop's handler, and ends the run.
         """
+
+    def abandon(self) -> None:
+        """Give up the call in flight, if there is one."""
+
+    async def call(self, call: Call) -> Outcome:
+        """Send ``call`` and wait for its outcome; if this is cancelled, abandon it."""
+        ended: asyncio.Queue[Outcome] = asyncio.Queue()
+        self.send(call, lambda outcome, _: ended.put_nowait(outcome))
+        try:
+            return await ended.get()
+        finally:
+            self.abandon()
 
     async def close(self) -> None: ...
 

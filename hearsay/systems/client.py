@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Set
+from functools import partial
 from inspect import getattr_static
 from typing import Any, Final, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import astuple
 
 from hearsay.histories.call import (
     Call,
@@ -21,25 +25,29 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.values import freeze_outcome
 from hearsay.mistakes import Raised, defined_at
+from hearsay.system_under_test.processes.background import in_background
+from hearsay.systems.base import Done, OperationClient
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.refusals import is_refusal
 from hearsay.systems.interface.system import Client
 from hearsay.systems.keys import with_prefix
-from hearsay.systems.user_code import UserThread
+from hearsay.systems.user_code import Job, UserThread
+from hearsay.wall_clock import monotonic_ns
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape
 
 CLOSE_MAX_S: Final = 2.0
 
 _BOOL: Final = "a bool"
 _SET: Final = "a set"
+_PLAIN: Final = frozenset({int, type(None)})
 
 
-class GuardedClient:
+class GuardedClient(OperationClient):
     """Wraps a user's client for one node, and connects it at the first call.
 
     If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.  If
-    the call is cancelled meanwhile, connecting goes on, and the next call waits for it.
+    the call is abandoned meanwhile, connecting goes on, and the next call waits for it.
     """
 
     def __init__(self, system: GuardedSystem, node: Node) -> None:
@@ -48,7 +56,11 @@ class GuardedClient:
         self._thread = UserThread()
         self._client: Client | None = None
         self._connecting: asyncio.Task[Failed | Raised | None] | None = None
-        self._latest: Client | None = None
+        self._start: Callable[[Job], None] | None = None
+        self._in_flight: Job | asyncio.Task[None] | None = None
+        self._attributes: Mapping[str, object] = {}
+        """Those of the latest client: ``asked`` needs them even after a refusal has closed it."""
+        self._asked_of_class: object = None
 
     @property
     def connected(self) -> bool:
@@ -62,34 +74,33 @@ class GuardedClient:
     @property
     def asked(self) -> str:
         """Return the node that got the last call: ``Client.asked``, or else the connected node."""
-        # A static lookup runs no code of the user, which could block.
-        named = getattr_static(self._latest, "asked", None)
+        # This runs no code of the user, which could block.
+        named = self._attributes.get("asked", self._asked_of_class)
         return named if isinstance(named, str) and named in self._node.members else self._node.name
 
-    async def call(self, call: Call) -> Outcome:
-        """Make ``call`` and return its outcome, whatever the user's client does.
+    def send(self, call: Call, done: Done) -> None:
+        """Make ``call``, which has an outcome whatever the user's client does.
 
-        The caller must cancel a call that takes too long.
+        The caller must abandon a call that takes too long.
         """
-        mistake: str | None = None
-        try:
-            outcome = await self._outcome(call)
-        except Raised as error:
-            if error.__cause__ and is_refusal(error.__cause__, self._system.system.refusals):
-                outcome = Failed(error.said)
-                await self._disconnect()  # Disconnect to discard any half-done transaction.
-            else:
-                # Omit the line of code for errors of the system, so that calls that failed for the
-                # same reason are counted together.
-                outcome = Indeterminate(str(error) if error.is_mistake else error.said)
-                mistake = str(error) if error.is_mistake else None
-        # A call that timed out was cancelled and does not get here: it says nothing about the
-        # client.
-        self._system.record_end(outcome, mistake)
-        return outcome
+        if self._client is None or self._start is None or self._connecting is not None:
+            self._in_flight = in_background(self._connect_and_send(call, done))
+            return
+        asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
+        if not _is_plain(call):
+            self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
+        end = partial(self._end, call, done)
+        self._in_flight = job = Job(self._client.call, (asked,), self._system.clients_host, end)
+        self._start(job)
+
+    def abandon(self) -> None:
+        if self._in_flight is not None:
+            self._in_flight.cancel()
+            self._in_flight = None
 
     async def close(self) -> None:
         """Close the user's client; give up after ``CLOSE_MAX_S``."""
+        self.abandon()
         if self._connecting is not None:
             self._connecting.cancel()
         await self._disconnect()
@@ -108,29 +119,52 @@ class GuardedClient:
             if error.is_mistake:
                 self._system.blame(f"close(): {error}")
 
-    async def _outcome(self, call: Call) -> Outcome:
-        if self._client is None or self._connecting is not None:
-            self._connecting = self._connecting or asyncio.create_task(self._connect())
-            problem = await asyncio.shield(self._connecting)
-            self._connecting = None
-            if isinstance(problem, Raised):
-                raise problem
-            if problem is not None:
-                return problem
-        assert self._client is not None
-        self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
-        asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
-        self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
-        answer = await self._system.run_client(self._client.call, asked, thread=self._thread)
+    async def _connect_and_send(self, call: Call, done: Done) -> None:
+        self._connecting = self._connecting or asyncio.create_task(self._connect())
+        problem = await asyncio.shield(self._connecting)
+        self._connecting = None
+        if problem is None:
+            self.send(call, done)
+        elif isinstance(problem, Raised):
+            self._end(call, done, problem, monotonic_ns())
+        else:
+            self._tell(done, problem, monotonic_ns())
+
+    def _end(self, call: Call, done: Done, answer: object, at_ns: int) -> None:
+        outcome = answer if isinstance(answer, Raised) else self._outcome(call, answer)
+        if not isinstance(outcome, Raised):
+            self._tell(done, outcome, at_ns)
+        elif outcome.__cause__ and is_refusal(outcome.__cause__, self._system.system.refusals):
+            self._in_flight = in_background(self._refused(done, Failed(outcome.said)))
+        elif outcome.is_mistake:
+            self._tell(done, Indeterminate(str(outcome)), at_ns, str(outcome))
+        else:
+            # Omit the line of code for errors of the system, so that calls that failed for the
+            # same reason are counted together.
+            self._tell(done, Indeterminate(outcome.said), at_ns)
+
+    async def _refused(self, done: Done, outcome: Failed) -> None:
+        await self._disconnect()  # Disconnect to discard any half-done transaction.
+        self._tell(done, outcome, monotonic_ns())
+
+    def _tell(self, done: Done, outcome: Outcome, at_ns: int, mistake: str | None = None) -> None:
+        # A call that timed out was abandoned and does not get here: it says nothing about the
+        # client.
+        self._in_flight = None
+        self._system.record_end(outcome, mistake)
+        done(outcome, at_ns)
+
+    def _outcome(self, call: Call, answer: object) -> Outcome | Raised:
         try:
             outcome = _outcome_in(answer, call, self._system.oddities_sent)
             _require_shape(self._system.shapes, call, outcome)
         except TypeError as error:
+            assert self._client is not None
             shape = describe_shape(self._system.shapes, call)
             explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
             wrong = Raised(explained, defined_at(self._client.call))
             self._system.blame(f"call(): {wrong}")
-            raise wrong from error
+            return wrong
         return outcome
 
     async def _connect(self) -> Failed | Raised | None:
@@ -147,6 +181,9 @@ class GuardedClient:
             if isinstance(error.__cause__, Exception) and not error.is_mistake:
                 return Failed(f"no connection: {error.__cause__}".rstrip(": "))
             return error
+        self._start = self._system.starter(self._client.call, self._thread)
+        self._attributes = getattr(self._client, "__dict__", {})
+        self._asked_of_class = getattr_static(type(self._client), "asked", None)
         return None
 
 
@@ -154,7 +191,7 @@ Connections: TypeAlias = dict[str, GuardedClient]
 """The clients of one process, by the names of their nodes."""
 
 
-class RoutedClient:
+class RoutedClient(OperationClient):
     """The client of one Jepsen process: it routes calls to nodes, with a connection to each."""
 
     def __init__(
@@ -189,10 +226,10 @@ class RoutedClient:
         """Return the node that the latest call went to; "" before the first."""
         return self._clients[self._chosen].asked if self._chosen else ""
 
-    async def call(self, call: Call) -> Outcome:
-        """Make ``call`` to one node and return its outcome.
+    def send(self, call: Call, done: Done) -> None:
+        """Make ``call`` to one node.
 
-        If the node is known to be down, and there is no connection to it, return ``Failed`` without
+        If the node is known to be down, and there is no connection to it, it is ``Failed`` without
         trying. (The proxy would accept the connection, and the outcome would then be
         indeterminate.)
         """
@@ -204,8 +241,13 @@ class RoutedClient:
             self._clients[self._chosen] = GuardedClient(self._system, node)
         client = self._clients[self._chosen]
         if not client.connected and self._chosen not in self._serving:
-            return Failed(f"no connection: {self._chosen} is down")
-        return await client.call(call)
+            done(Failed(f"no connection: {self._chosen} is down"), monotonic_ns())
+        else:
+            client.send(call, done)
+
+    def abandon(self) -> None:
+        if self._chosen:
+            self._clients[self._chosen].abandon()
 
     async def close(self) -> None:
         """Close all clients at the same time, unless the last call was still connecting."""
@@ -220,13 +262,15 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
 
     ``sent`` has the ``_oddities`` of the values in all calls so far.
     """
-    if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
-        return answer
     if not isinstance(answer, Ok):
+        if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
+            return answer
         raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
     outcome = freeze_outcome(answer)
     if not answers_with(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
+    if _PLAIN.issuperset(map(type, outcome.values)):
+        return outcome
     if isinstance(call, GenerateId) or not isinstance(call, StockCall):
         return outcome
     if (
@@ -255,6 +299,16 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
     if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
         raise TypeError(f"Ok({outcome.values!r:.200}) is not a valid answer to {call}")
+
+
+def _is_plain(call: Call) -> bool:
+    """Return quickly, for the most common calls, that they have no ``_oddities``."""
+    return (
+        isinstance(call, Struct)
+        and _PLAIN.issuperset(map(type, astuple(call)[1:]))
+        and type(call.key) is str
+        and not call.key.isdecimal()
+    )
 
 
 def _oddities(values: Iterable[object]) -> Iterator[tuple[str, object]]:

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import inspect
 import socket
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, TypeVar, cast
 
 import msgspec
@@ -25,7 +26,7 @@ from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, Damage, System
-from hearsay.systems.user_code import UserLoop, UserThread, run_here
+from hearsay.systems.user_code import Job, UserLoop, UserThread, run_here, start_here
 from hearsay.workloads.shapes import Answers
 
 Answer = TypeVar("Answer")
@@ -61,7 +62,7 @@ class GuardedSystem:
         """Guard ``system``; in a network of hosts, its methods and its clients have one each."""
         self.system: Final = system
         self._own_host = own_host
-        self._clients_host = clients_host
+        self.clients_host: Final = clients_host
         self.wrong: str | None = None
         self.on_wrong: Callable[[str], None] | None = None
         self.has_answered = False
@@ -263,31 +264,46 @@ class GuardedSystem:
         Raises:
             Raised: The function raised any exception.
         """
-        with on(self._own_host):
-            return await self._run(function, arguments, thread)
+        return await self._run(function, arguments, self._own_host, thread)
 
     async def run_client(
         self, function: Callable[..., Any], *arguments: object, thread: UserThread
     ) -> Any:
         """Do as ``run`` for the code of a client, whose traffic suffers the faults of links."""
-        with on(self._clients_host):
-            return await self._run(function, arguments, thread)
+        return await self._run(function, arguments, self.clients_host, thread)
 
-    async def _run(
-        self, function: Callable[..., Any], arguments: Sequence[object], thread: UserThread | None
-    ) -> Any:
+    def starter(self, function: Callable[..., Any], thread: UserThread) -> Callable[[Job], None]:
+        """Return what starts a job of ``function``; if that is plain, it runs in ``thread``."""
         if self.system.never_blocks:
-            return await run_here(function, *arguments)
+            return start_here
         assert self._loop is not None, "open comes first"
         if inspect.iscoroutinefunction(function):
-            return await self._loop.run(function, *arguments)
+            return self._loop.start
+        return partial(self._loop.start_in, thread)
+
+    async def _run(
+        self,
+        function: Callable[..., Any],
+        arguments: Sequence[object],
+        host: Host | None,
+        thread: UserThread | None,
+    ) -> Any:
+        if self.system.never_blocks:
+            with on(host):
+                return await run_here(function, *arguments)
+        ended: asyncio.Queue[object] = asyncio.Queue()
+        job = Job(function, arguments, host, lambda answer, _: ended.put_nowait(answer))
         own = thread or UserThread()
+        self.starter(function, own)(job)
         try:
-            answer = await own.run(function, *arguments)
+            answer = await ended.get()
         finally:
+            job.cancel()
             if thread is None:
                 own.close()
-        return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
+        if isinstance(answer, Raised):
+            raise answer
+        return answer
 
     def record_end(self, outcome: Outcome, mistake: str | None = None) -> None:
         """Record how a call ended, to detect early that the user's client code is broken.
@@ -296,7 +312,7 @@ class GuardedSystem:
         """
         self.has_answered |= isinstance(outcome, Ok)
         self._first.record_end(mistake)
-        if (problem := self._first.problem()) is not None:
+        if mistake is not None and (problem := self._first.problem()) is not None:
             self.blame(problem)
 
     def blame(self, problem: str) -> None:
@@ -382,7 +398,3 @@ def _evidence(method: Callable[..., object], answer: object) -> Evidence:
         return answer or Evidence()
     problem = f"--system: {method.__name__}() returned {answer!r}, neither Evidence nor None"
     raise mistake_in(method, problem)
-
-
-async def _awaited(answer: Awaitable[Any]) -> Any:
-    return await answer

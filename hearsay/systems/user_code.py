@@ -13,16 +13,18 @@ import logging
 import queue
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
-from hearsay.systems.hosts.host import follow_tasks, from_here
-from hearsay.wall_clock import pause
-
-Answer = TypeVar("Answer")
+from hearsay.system_under_test.processes.background import in_background
+from hearsay.systems.hosts.host import Host, follow_tasks, on, stay_on
+from hearsay.systems.mailbox import Mailbox
+from hearsay.wall_clock import monotonic_ns, pause
 
 BLOCKED_MAX_S: Final = 5.0
 """User code that blocks its event loop for this many seconds is reported as a bug."""
@@ -47,6 +49,48 @@ async def run_here(function: Callable[..., Any], *arguments: object) -> Any:
         raise raised_by(error, function) from error
 
 
+@dataclass(slots=True, eq=False)
+class Job:
+    """One call of a user's function, on ``host``.
+
+    ``done`` gets what the function returned, or else a ``Raised``, and the ``monotonic_ns`` right
+    after that.  It is called in Hearsay's event loop, unless the job was cancelled.
+    """
+
+    function: Callable[..., Any]
+    arguments: Sequence[object]
+    host: Host | None
+    done: Callable[[Any, int], None]
+    is_cancelled: bool = False
+    task: asyncio.Task[None] | None = None
+
+    def cancel(self) -> None:
+        """Cancel a coroutine; a plain function is called nevertheless.  Nobody waits for either."""
+        self.is_cancelled = True
+        if (task := self.task) is not None:
+            with suppress(RuntimeError):  # Its event loop is closed.
+                task.get_loop().call_soon_threadsafe(task.cancel)
+
+    def end(self, answer: object, at_ns: int) -> None:
+        self.task = None
+        if not self.is_cancelled:
+            self.done(answer, at_ns)
+
+
+def start_here(job: Job) -> None:
+    """Do ``job`` as ``run_here`` does, in a task of the running event loop."""
+
+    async def work() -> None:
+        try:
+            with on(job.host):
+                answer = await run_here(job.function, *job.arguments)
+        except Raised as error:
+            answer = error
+        job.end(answer, monotonic_ns())
+
+    job.task = in_background(work())
+
+
 class UserThread:
     """A worker thread that runs blocking functions in order, such as a non-async client's calls.
 
@@ -57,37 +101,11 @@ class UserThread:
         self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._thread: threading.Thread | None = None
 
-    async def run(self, function: Callable[..., Answer], *arguments: object) -> Answer:
-        """Call ``function`` in the thread and return its answer.
-
-        If the caller is cancelled, ``function`` is called nevertheless, and nobody waits for it.
-
-        Raises:
-            Raised: The function raised any exception.
-        """
-        loop = asyncio.get_running_loop()
-        awaited: asyncio.Future[_Answered[Answer] | Raised] = loop.create_future()
-
-        def tell(answer: _Answered[Answer] | Raised) -> None:
-            if not awaited.done():
-                awaited.set_result(answer)
-
-        def work() -> None:
-            try:
-                answer: _Answered[Answer] | Raised = _Answered(function(*arguments))
-            except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
-                answer = raised_by(error, function)
-            with suppress(RuntimeError):  # The run is over, and so is its event loop.
-                loop.call_soon_threadsafe(tell, answer)
-
-        self._work.put(from_here(work))
+    def submit(self, work: Callable[[], None]) -> None:
+        self._work.put(work)
         if self._thread is None:
             self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
             self._thread.start()
-        answer = await awaited
-        if isinstance(answer, Raised):
-            raise answer
-        return answer.value
 
     def close(self) -> None:
         """Let the thread end once its queued functions have run."""
@@ -99,30 +117,29 @@ class UserThread:
 
 
 class UserLoop:
-    """An event loop in its own thread, for user coroutines that may block it or raise anything."""
+    """An event loop in its own thread, for user coroutines that may block it or raise anything.
+
+    Jobs and their answers cross between it and the loop that made it in batches.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
         follow_tasks(self._loop)
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_over = False
-        self._tasks: set[asyncio.Task[object]] = set()
+        self._tasks: set[asyncio.Task[None] | None] = set()
         """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
+        self._jobs = Mailbox(self._loop, self._begin)
+        self._answers = Mailbox(asyncio.get_running_loop(), Job.end)
         self._thread.start()
 
-    async def run(self, function: Callable[..., Awaitable[Answer]], *arguments: object) -> Answer:
-        """Run ``function`` in the loop and return its result.
+    def start(self, job: Job) -> None:
+        """Do ``job``, whose function is async, in this loop."""
+        self._jobs.post_soon(job)
 
-        If the caller is cancelled, ``function`` is cancelled too, and nobody waits for its end.
-
-        Raises:
-            Raised: The function raised any exception.
-        """
-        future = asyncio.run_coroutine_threadsafe(self._caught(function, arguments), self._loop)
-        answer = await asyncio.wrap_future(future)
-        if isinstance(answer, Raised):
-            raise answer
-        return answer.value
+    def start_in(self, thread: UserThread, job: Job) -> None:
+        """Do ``job`` in ``thread``; if its function returns an awaitable, await that here."""
+        thread.submit(partial(self._call, job))
 
     async def wait_until_blocked(self) -> str:
         """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
@@ -149,16 +166,33 @@ class UserLoop:
         await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
         return blocked_at(self._thread)
 
-    async def _caught(
-        self, function: Callable[..., Awaitable[Answer]], arguments: Iterable[object]
-    ) -> _Answered[Answer] | Raised:
-        task = asyncio.current_task()
-        assert task is not None
-        self._tasks.add(task)
+    def _call(self, job: Job) -> None:
         try:
-            return _Answered(await function(*arguments))
+            if job.host is not None:
+                stay_on(job.host)
+            answer = job.function(*job.arguments)
+        except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
+            answer = raised_by(error, job.function)
+        if isinstance(answer, Awaitable):
+            job.function, job.arguments = _awaited, (answer,)
+            self._jobs.post(job)
+        else:
+            self._answers.post(job, answer, monotonic_ns())
+
+    def _begin(self, job: Job) -> None:
+        job.task = task = self._loop.create_task(self._await(job))
+        self._tasks.add(task)
+
+    async def _await(self, job: Job) -> None:
+        task = job.task
+        try:
+            if job.host is not None:
+                stay_on(job.host)
+            if not job.is_cancelled:
+                answer = await job.function(*job.arguments)
+                self._answers.post_soon(job, answer, monotonic_ns())
         except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
-            return raised_by(error, function)
+            self._answers.post(job, raised_by(error, job.function), monotonic_ns())
         finally:
             self._tasks.discard(task)
 
@@ -175,9 +209,8 @@ class UserLoop:
             traceback.print_exception(error)
 
 
-class _Answered(Generic[Answer]):
-    def __init__(self, value: Answer) -> None:
-        self.value = value
+async def _awaited(answer: Awaitable[Any]) -> Any:
+    return await answer
 
 
 async def _nothing() -> None: ...

@@ -18,6 +18,8 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, Protocol, TypeAlias, assert_never
 
+from msgspec import Struct
+
 from hearsay.histories.call import Call, Outcome
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
 from hearsay.workloads.generators.draws import Draws, draw
@@ -25,8 +27,7 @@ from hearsay.workloads.generators.draws import Draws, draw
 BACKLOG_INTERVALS_MAX: Final = 10
 
 
-@dataclass(frozen=True, slots=True)
-class Context:
+class Context(Struct, frozen=True):
     """The state of the run that is passed to a generator's ``next``.
 
     ``free`` lists the processes without a call in flight, longest idle first. There are
@@ -41,16 +42,14 @@ class Context:
     nodes: int = 1
 
 
-@dataclass(frozen=True, slots=True)
-class Invoke:
+class Invoke(Struct, frozen=True):
     """A generator's answer that a process must make a call now."""
 
     process: ProcessId
     call: Call
 
 
-@dataclass(frozen=True, slots=True)
-class Pending:
+class Pending(Struct, frozen=True):
     """There is nothing to call now.  Ask again after a completion, or at ``until``."""
 
     until: Nanos = FOREVER
@@ -66,8 +65,7 @@ PENDING: Final = Pending()
 EXHAUSTED: Final = Exhausted()
 
 
-@dataclass(frozen=True, slots=True)
-class Completion:
+class Completion(Struct, frozen=True):
     """A call that has ended."""
 
     time: Nanos
@@ -187,8 +185,7 @@ class TimeLimit:
         return TimeLimit(self.duration, self.inner.update(completion), self.until)
 
 
-@dataclass(frozen=True, slots=True)
-class Stagger:
+class Stagger(Struct, frozen=True):
     """Makes one call per ``interval`` nanoseconds on average, over all processes together.
 
     The gaps are uniform in [0, 2 * ``interval``). A gap starts when the previous call was due, not

@@ -8,8 +8,11 @@ integer. It uses only integer arithmetic, so a seed gives the same numbers on ev
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from typing import Any, Final, NewType
+
+from msgspec import Struct, structs
 
 Draws = NewType("Draws", int)
 """The state of a stream of random numbers: an integer in 0 .. 2**64 - 1."""
@@ -34,17 +37,19 @@ def draw(draws: Draws) -> tuple[int, Draws]:
 def redrawn(generator: Any, rng: random.Random) -> Any:
     """Return a copy of ``generator`` whose random streams are reseeded from ``rng``.
 
-    Generators are dataclasses, which keep their streams in fields named ``draws``, at any depth.
+    Generators are dataclasses or structs; their streams are fields named ``draws``, at any depth.
     """
     if isinstance(generator, tuple):
         return tuple(redrawn(part, rng) for part in generator)
-    if not is_dataclass(generator) or isinstance(generator, type):
+    changed: Callable[..., Any]
+    if isinstance(generator, Struct):
+        names, changed = generator.__struct_fields__, structs.replace
+    elif is_dataclass(generator) and not isinstance(generator, type):
+        names, changed = tuple(field.name for field in fields(generator)), replace
+    else:
         return generator
-    parts = {field.name: getattr(generator, field.name) for field in fields(generator)}
-    return replace(
-        generator,
-        **{
-            name: draws_from(rng) if name == "draws" else redrawn(part, rng)
-            for name, part in parts.items()
-        },
-    )
+    parts = {
+        name: draws_from(rng) if name == "draws" else redrawn(getattr(generator, name), rng)
+        for name in names
+    }
+    return changed(generator, **parts)

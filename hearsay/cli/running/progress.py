@@ -77,10 +77,11 @@ class StatusLine:
 
     def saw(self, event: Event) -> None:
         match event:
-            case Opened():
-                return
+            case Invoked() | Opened() | Note():
+                pass
+            case Completed() if isinstance(event.outcome, Ok):
+                self._ok += 1
             case Completed(outcome=outcome):
-                self._ok += isinstance(outcome, Ok)
                 self._failed += isinstance(outcome, Failed)
                 self._unknown += isinstance(outcome, Indeterminate)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
@@ -98,8 +99,6 @@ class StatusLine:
                 self._say(event.time, f"{node} logged: {line}", style="red")
             case Settled():
                 self._say(event.time, event.words)
-            case Invoked() | Note():
-                pass
             case _:
                 assert_never(event)
 

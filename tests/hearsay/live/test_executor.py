@@ -13,7 +13,7 @@ import pytest
 from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
-from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Write
+from hearsay.histories.call import Call, Indeterminate, Ok, Write
 from hearsay.histories.cluster.event import FaultBegan, Note, Settled, Wait
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
@@ -26,13 +26,13 @@ from hearsay.nemesis.target import Leader
 from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.systems.base import DeathWatch
+from hearsay.systems.base import DeathWatch, Done, OperationClient
 from hearsay.systems.guarded import QUESTION_MAX_S
-from hearsay.wall_clock import RunClock
+from hearsay.wall_clock import RunClock, monotonic_ns
 from hearsay.workloads.generators.base import Calls
 
 
-class Client:
+class Client(OperationClient):
     """A client whose calls raise ``error()``, or are answered if ``error`` is ``None``."""
 
     opened = closed = 0
@@ -42,11 +42,15 @@ class Client:
         self._error = error
         Client.opened += 1
 
-    async def call(self, call: Call) -> Outcome:
+    def send(self, call: Call, done: Done) -> None:
         del call
-        if self._error is not None:
-            raise self._error()
-        return Ok()
+        if self._error is None:
+            done(Ok(), monotonic_ns())
+        elif isinstance(error := self._error(), Exception):
+            raise error
+
+    def abandon(self) -> None:
+        pass
 
     async def close(self) -> None:
         Client.closed += 1
@@ -134,7 +138,7 @@ async def test_an_exception_of_our_own_client_ends_the_run(tmp_path: Path) -> No
         await campaign(tmp_path / "j", [Write("k", 1)], KeyError)
 
 
-async def test_a_client_that_is_cancelled_leaves_its_call_indeterminate(tmp_path: Path) -> None:
+async def test_a_client_that_never_answers_leaves_its_call_indeterminate(tmp_path: Path) -> None:
     _, history = await campaign(tmp_path / "j", [Write("k", 1)], asyncio.CancelledError)
     assert isinstance(history.ops[0].outcome, Indeterminate)
 

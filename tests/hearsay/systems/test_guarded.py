@@ -417,10 +417,13 @@ async def test_a_connection_that_never_comes_is_given_up(is_async: bool) -> None
 
 
 DEAF = """
-import asyncio, gc
+import asyncio, gc, threading
 from hearsay.systems import user_code
 
+begun = threading.Event()
+
 async def deaf():
+    begun.set()
     while True:
         try:
             await asyncio.get_running_loop().create_future()
@@ -429,10 +432,11 @@ async def deaf():
 
 async def main():
     loop = user_code.UserLoop()
-    try:
-        await asyncio.wait_for(loop.run(deaf), 0.1)
-    except TimeoutError:
-        await asyncio.to_thread(gc.collect)
+    loop.start(job := user_code.Job(deaf, (), None, print))
+    await asyncio.to_thread(begun.wait)
+    job.cancel()
+    del job
+    await asyncio.to_thread(gc.collect)
     await loop.close()
 
 user_code.ENDING_MAX_S = 0.1

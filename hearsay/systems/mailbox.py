@@ -1,0 +1,52 @@
+"""Hand work to the event loop of another thread, in batches."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import copy_context
+from typing import Generic, TypeVarTuple
+
+Item = TypeVarTuple("Item")
+
+
+class Mailbox(Generic[*Item]):
+    """Has ``loop`` call ``receive`` with each item that any thread posts, in order.
+
+    Waking a loop costs more than a whole call, so it is woken once for all items that are waiting.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, receive: Callable[[*Item], None]) -> None:
+        self._loop = loop
+        self._receive = receive
+        self._context = copy_context()
+        self._items: deque[tuple[*Item]] = deque()
+        self._is_due = self._is_gathering = False
+
+    def post(self, *item: *Item) -> None:
+        self._items.append(item)
+        if not self._is_due:
+            self._is_due = True
+            self._wake()
+
+    def post_soon(self, *item: *Item) -> None:
+        """Do as ``post``, but let the caller's own loop end its round first: more may follow."""
+        self._items.append(item)
+        if not self._is_gathering:
+            self._is_gathering = True
+            asyncio.get_running_loop().call_soon(self._end_gathering)
+
+    def _end_gathering(self) -> None:
+        self._is_gathering = False
+        self._wake()
+
+    def _wake(self) -> None:
+        with suppress(RuntimeError):  # The run is over, and so is its event loop.
+            self._loop.call_soon_threadsafe(self._deliver, context=self._context)
+
+    def _deliver(self) -> None:
+        self._is_due = False
+        while self._items:
+            self._receive(*self._items.popleft())
