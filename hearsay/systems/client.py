@@ -248,13 +248,14 @@ class RoutedClient(OperationClient):
     def abandon(self) -> None:
         if self._chosen:
             self._clients[self._chosen].abandon()
+            if self._clients[self._chosen].connecting:
+                self._unfinished.append(self._clients)
+                self._clients, self._chosen = {}, ""
 
     async def close(self) -> None:
         """Close all clients at the same time, unless the last call was still connecting."""
-        if self._chosen and self._clients[self._chosen].connecting:
-            self._unfinished.append(self._clients)
-        else:
-            await asyncio.gather(*(client.close() for client in self._clients.values()))
+        self.abandon()
+        await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
 def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
