@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Ok, Read, Txn, function_of
@@ -16,13 +14,13 @@ def check_answers(history: History) -> Verdict:
     Such a run shows nothing about those calls, however many others succeeded.  The verdict is also
     inconclusive if final reads were made but none was answered: it is unknown which data survived.
     """
-    called = Counter(function_of(op.call) for op in history.ops)
     answered = {function_of(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
+    others = {function_of(op.call) for op in history.ops if not isinstance(op.outcome, Ok)}
     problems: list[str] = []
-    for kind in called.keys() - answered:
+    for kind in others - answered:
         calls = History(tuple(op for op in history.ops if function_of(op.call) == kind))
         problems.append(
-            f"none of {called[kind]:,} calls of {kind!r} was answered;"
+            f"none of {len(calls.ops):,} calls of {kind!r} was answered;"
             f" most frequent reason: {reasons_of(calls)[0].text}"
         )
     last = History(

@@ -6,7 +6,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, conclude
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
+from hearsay.histories.cluster.event import (
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Note,
+    Opened,
+    without_calls,
+)
 
 REASONS_MAX = 3
 
@@ -47,7 +54,7 @@ def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:
     began: dict[int, FaultBegan] = {}
     missed: dict[int, str] = {}
     ended: dict[int, FaultEnded] = {}
-    for event in events:
+    for event in without_calls(events):
         match event:
             case Opened(faults=planned):
                 pass

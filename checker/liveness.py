@@ -13,6 +13,7 @@ from hearsay.histories.cluster.event import (
     LogAlarm,
     NodeDied,
     Settled,
+    without_calls,
 )
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, kinds_that
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
@@ -34,7 +35,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
     leader and one log). In the last case the anomaly says which node waited for which, and how the
     last elections went. Inconclusive if the run ended too early to tell.
     """
-    seen = tuple(events)
+    seen = without_calls(events)
     deaths = [event for event in seen if isinstance(event, NodeDied)]
     settled = [event for event in seen if isinstance(event, Settled)]
     anomalies = [

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.call import Failed, Indeterminate
+from hearsay.histories.call import Failed, Ok
 from hearsay.histories.history import History
 
 _VARYING: Final = re.compile(
@@ -49,11 +50,7 @@ def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
 
 
 def _reasons_in(history: History) -> Iterator[Reason]:
-    for op in history.ops:
-        match op.outcome:
-            case Failed(reason=text):
-                yield Reason("failed", text, 1)
-            case Indeterminate(reason=text):
-                yield Reason("unknown", text, 1)
-            case _:
-                pass
+    # Millions of calls may end in the same few ways.
+    unanswered = Counter(op.outcome for op in history.ops if not isinstance(op.outcome, Ok))
+    for outcome, count in unanswered.items():
+        yield Reason("failed" if isinstance(outcome, Failed) else "unknown", outcome.reason, count)

@@ -126,8 +126,8 @@ def _unavailable(columns: Columns) -> tuple[TimeSpan, ...]:
         return ()
     finite = columns.completed[columns.completed != FOREVER]
     end = max(int(columns.invoked.max()), int(finite.max(initial=0)))
-    answers = np.sort(columns.completed[columns.outcome == _OK])
-    bounds = np.unique(np.concatenate(([columns.invoked[0]], answers, [end])))
+    answers = columns.completed[columns.outcome == _OK]
+    bounds = np.sort(np.concatenate(([columns.invoked[0]], answers, [end])))
     windows: list[TimeSpan] = []
     for at in np.flatnonzero(np.diff(bounds) > UNAVAILABLE_AFTER).tolist():
         began, ended = int(bounds[at]), int(bounds[at + 1])

@@ -10,7 +10,7 @@ import dataclasses
 import re
 from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
 
 from msgspec import Struct
 
@@ -280,20 +280,19 @@ VALUE_FIELDS: Final = frozenset({"value", "expected", "replacement", "element", 
 
 def answers_with(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
-    match call:
-        case Txn(micro=micro):
-            return count == sum(type(step) in _ANSWERED for step in micro)
-        case Read() | CompareAndSet() | Remove() | Contains() | GenerateId():
-            return count == 1
-        case Write() | Append() | Add() | Enqueue() | Release() | Transfer():
-            return count == 0
-        case Dequeue() | Increment() | Acquire() | Put():
-            return count <= 1
-        case _:
-            return True
+    if type(call) is Txn:
+        return count == len([step for step in call.micro if type(step) in _ANSWERED])
+    counts = _ANSWER_COUNTS.get(type(call))
+    return counts is None or count in counts
 
 
+# What runs for every operation looks types up, since ``match`` is slow on structs.
 _ANSWERED: Final = frozenset({Read, Send, Poll})
+_ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
+    **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
+    **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),
+    **dict.fromkeys((Dequeue, Increment, Acquire, Put), (0, 1)),
+}
 
 
 def observes(call: Call, outcome: Outcome) -> bool:
@@ -307,14 +306,16 @@ def observes(call: Call, outcome: Outcome) -> bool:
     if not isinstance(outcome, Ok):
         return False
     match call:
-        case Read() | Dequeue() | Increment() | GenerateId() | Txn():
+        case CompareAndSet() | Acquire():
+            return True
+        case _ if not outcome.values:
+            return False
+        case Read() | Txn() | Dequeue() | Increment() | GenerateId():
             return any(map(_shows, outcome.values))
         case Contains() | Remove():
             return any(v is not False and v not in (*NOTHING, UNTOLD) for v in outcome.values)
-        case CompareAndSet() | Acquire():
-            return True
         case Put():
-            return bool(outcome.values)
+            return True
         case Write() | Append() | Add() | Enqueue() | Release() | Transfer():
             return False
         case _:
@@ -332,6 +333,8 @@ NOTHING: Final[tuple[Value, ...]] = (None, (), "")
 
 def function_of(call: Call | Micro) -> str:
     """Return the function of a call, as a journal names it: "read", "write" ..."""
+    if (stock := _FUNCTIONS.get(type(call))) is not None:
+        return stock
     return call.f if isinstance(call, StoredCall) else function_name(type(call))
 
 
@@ -340,6 +343,9 @@ def function_name(kind: type[Call]) -> str:
     if issubclass(kind, Struct):
         return str(kind.__struct_config__.tag)
     return _hyphenate(kind.__name__)
+
+
+_FUNCTIONS: Final = {kind: function_name(kind) for kind in get_args(StockCall | Micro)}
 
 
 @cache

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
@@ -38,7 +38,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import quick_identity
 
 Int64s: TypeAlias = NDArray[np.int64]
 Int32s: TypeAlias = NDArray[np.int32]
@@ -63,7 +63,21 @@ _NUMBER_OF_TYPE: Final = {type(call): number for number, call in enumerate(SAMPL
 OUTCOMES: Final = ("ok", "fail", "info")
 """The tags of all outcomes; ``Columns.outcome`` holds indices into this tuple."""
 
+_NUMBER_OF_OUTCOME: Final = {Ok: 0, Failed: 1, Indeterminate: 2}
+
 NO_VALUE: Final = -1
+
+_ARGUMENTS: Final[Mapping[type[Call], tuple[str, str]]] = {
+    Write: ("value", ""),
+    CompareAndSet: ("replacement", "expected"),
+    Put: ("value", "version"),
+    Increment: ("by", ""),
+    **dict.fromkeys((Append, Add, Remove, Contains, Enqueue), ("element", "")),
+    **dict.fromkeys((Acquire, Release), ("owner", "permits")),
+}
+"""The fields of calls that go to ``Columns.argument`` and ``Columns.expected``; "" for none."""
+
+_NONE: Final = object()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,14 +189,13 @@ def to_columns(ops: Sequence[Op]) -> Columns:
     """Convert operations to arrays with one row per operation.  Cost: O(n)."""
     keys: dict[str, int] = {}
     users: dict[str, int] = {}
-    values = _Interner()
-    number = values.number
     count = len(ops)
-    key, argument, expected, result = (array("i") for _ in range(4))
-    f, outcome = bytearray(), bytearray()
+    f, key, outcome = bytearray(), array("i"), bytearray()
+    mentioned: list[object] = []  # For each op: its argument, what it expected, and its result.
     for op in ops:
         call, ended = op.call, op.outcome
-        name, function = call.key, _NUMBER_OF_TYPE.get(type(call))
+        kind = type(call)
+        name, function = call.key, _NUMBER_OF_TYPE.get(kind)
         if function is None:
             name = key_of(call)
             function = users.setdefault(function_of(call), len(FUNCTIONS) + len(users))
@@ -190,13 +203,15 @@ def to_columns(ops: Sequence[Op]) -> Columns:
                 raise MalformedHistory(f"op {op.index}: there are too many kinds of calls")
         key.append(keys.setdefault(name, len(keys)))
         f.append(function)
-        outcome.append(outcome_number(ended))
-        brought = arguments(call)
-        argument.append(number(brought[0]) if brought else NO_VALUE)
-        expected.append(number(brought[1]) if len(brought) > 1 else NO_VALUE)
-        answers = ended.values if isinstance(ended, Ok) and not isinstance(call, Txn) else ()
-        result.append(number(answers[0]) if answers else NO_VALUE)
-    small = [np.frombuffer(column, dtype=np.int32) for column in (key, argument, expected, result)]
+        outcome.append(_NUMBER_OF_OUTCOME[type(ended)])
+        first, second = _ARGUMENTS.get(kind, ("", ""))
+        mentioned += (
+            getattr(call, first) if first else _NONE,
+            getattr(call, second) if second else _NONE,
+            ended.values[0] if type(ended) is Ok and ended.values and kind is not Txn else _NONE,
+        )
+    numbers, values = _numbered(mentioned)
+    argument, expected, result = numbers.reshape(count, 3).T.copy()
     return Columns(
         index=np.fromiter((op.index for op in ops), np.int64, count),
         invoked=np.fromiter((op.invoked for op in ops), np.int64, count),
@@ -204,65 +219,32 @@ def to_columns(ops: Sequence[Op]) -> Columns:
         process=np.fromiter((op.process for op in ops), np.int64, count),
         f=np.frombuffer(f, dtype=np.uint8),
         outcome=np.frombuffer(outcome, dtype=np.uint8),
-        key=small[0],
-        argument=small[1],
-        expected=small[2],
-        result=small[3],
+        key=np.frombuffer(key, dtype=np.int32),
+        argument=argument,
+        expected=expected,
+        result=result,
         keys=tuple(keys),
-        values=tuple(values.values),
+        values=values,
         functions=(*FUNCTIONS, *users),
     )
 
 
-def arguments(call: Call) -> tuple[Value, ...]:
-    """Return zero, one or two arguments of ``call``: none for a read, (new, old) for a cas.
+def _numbered(mentioned: list[Any]) -> tuple[Int32s, tuple[Value, ...]]:
+    """Number the distinct values by first appearance; return each one's number, and the values."""
+    numbers: dict[Hashable, int] = {}
+    values: list[Value] = []
 
-    The first is stored in ``Columns.argument``, the second in ``Columns.expected``.
-    """
-    match call:
-        case Read() | Dequeue() | GenerateId() | Transfer() | Txn():
-            return ()
-        case Write(value=value):
-            return (value,)
-        case CompareAndSet(expected=expected, replacement=replacement):
-            return replacement, expected
-        case Put(value=value, version=version):
-            return value, version
-        case Append() | Add() | Remove() | Contains() | Enqueue():
-            return (call.element,)
-        case Increment(by=by):
-            return (by,)
-        case Acquire() | Release():
-            return call.owner, call.permits
-        case _:
-            return ()
+    def number(value: Any) -> int:
+        name = quick_identity(value)
+        if name not in numbers:
+            numbers[name] = len(values)
+            values.append(value)
+        return numbers[name]
 
-
-class _Interner:
-    """A table that numbers distinct values from 0, in order of first appearance."""
-
-    def __init__(self) -> None:
-        self.values: list[Value] = []
-        self._numbers: dict[Hashable, int] = {}
-
-    def number(self, value: Value) -> int:
-        # A plain int can stand for itself, as no other value's identity is an int.
-        name: Hashable = value if type(value) is int else identity(value)
-        number = self._numbers.get(name)
-        if number is None:
-            number = self._numbers[name] = len(self.values)
-            self.values.append(value)
-        return number
+    found = [NO_VALUE if value is _NONE else number(value) for value in mentioned]
+    return np.array(found, dtype=np.int32), tuple(values)
 
 
 def outcome_number(outcome: Outcome) -> int:
     """Return the index of the outcome in ``OUTCOMES``."""
-    match outcome:
-        case Ok():
-            return 0
-        case Failed():
-            return 1
-        case Indeterminate():
-            return 2
-        case _:
-            assert_never(outcome)
+    return _NUMBER_OF_OUTCOME[type(outcome)]

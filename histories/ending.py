@@ -46,7 +46,7 @@ def final_indices(history: History) -> frozenset[int]:
 
 def steps_of(call: Call) -> tuple[Call | Micro, ...]:
     """Return the steps of a transaction; any other call is its own only step."""
-    return call.micro if isinstance(call, Txn) else (call,)
+    return call.micro if type(call) is Txn else (call,)
 
 
 def values_read(op: Op) -> Iterator[tuple[str, Value]]:

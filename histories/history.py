@@ -110,6 +110,9 @@ class History:
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
+    # Checkers, the report and the summary all ask for these, and each takes a pass over ``ops``.
+    _columns: Columns | None = field(default=None, init=False, compare=False, repr=False)
+    _observations: int | None = field(default=None, init=False, compare=False, repr=False)
 
     def __iter__(self) -> Iterator[Op]:
         """Yield the operations, in the order in which they began."""
@@ -190,8 +193,14 @@ class History:
         )
 
     def observations(self) -> int:
-        """Return how many operations are observations (see ``call.observes``).  Cost: O(n)."""
-        return sum(observes(op.call, op.outcome) for op in self.ops)
+        """Return how many operations are observations (see ``call.observes``).
+
+        Cost: O(n) at the first call.
+        """
+        if (count := self._observations) is None:
+            count = sum(observes(op.call, op.outcome) for op in self.ops)
+            object.__setattr__(self, "_observations", count)
+        return count
 
     def to_frame(self) -> Any:
         """Return a ``pandas.DataFrame`` with one row for each operation.
@@ -214,10 +223,13 @@ class History:
         return to_frame(self.ops)
 
     def columns(self) -> Columns:
-        """Return the history as arrays, for kernels and statistics.  Cost: O(n) at each call."""
+        """Return the history as arrays, for kernels and statistics.  Cost: O(n), once."""
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
-        return to_columns(self.ops)
+        if (columns := self._columns) is None:
+            columns = to_columns(self.ops)
+            object.__setattr__(self, "_columns", columns)
+        return columns
 
 
 def _frozen(op: Op) -> Op:

@@ -60,7 +60,7 @@ from hearsay.histories.call import (
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, SECOND, Nanos, Op, ProcessId, replace_fields
-from hearsay.histories.values import same
+from hearsay.histories.values import are_ints, same
 
 Clock: TypeAlias = Callable[[Nanos], str]
 """A function that formats a time as text."""
@@ -85,8 +85,12 @@ def describe_value(value: object) -> str:
     match value:
         case None:
             return "nil"
+        case _ if type(value) is int:
+            return repr(value)
         case int() | str() | float():
             return json.dumps(value)
+        case tuple() | list() if are_ints(value):  # A report prints millions of these.
+            return repr(list(value))
         case tuple() | list():
             return "[" + ", ".join(map(describe_value, value)) + "]"
         case frozenset() | set():

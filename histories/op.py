@@ -84,8 +84,8 @@ def first_of_each_function(ops: Iterable[Op]) -> tuple[Op, ...]:
     for op in ops:
         call = op.call
         # Few different sequences of steps occur: ``functions_of`` is called once for each.
-        shape: object = tuple(map(type, call.micro)) if isinstance(call, Txn) else type(call)
-        if isinstance(call, StoredCall):
+        shape: object = tuple(map(type, call.micro)) if type(call) is Txn else type(call)
+        if type(call) is StoredCall:
             shape = call.f
         if shape not in shapes:
             shapes.add(shape)

@@ -26,7 +26,7 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.json_values import to_json
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import quick_identity
 
 READ: Final = 0
 WRITE: Final = 1
@@ -228,7 +228,7 @@ class _Table:
         """Return the array ``reset`` of ``TxnColumns``."""
         if self._lists:
             return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
-        pairs = zip(self._versions, map(_name, self.initial), strict=True)
+        pairs = zip(self._versions, map(quick_identity, self.initial), strict=True)
         return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:
@@ -272,11 +272,11 @@ class _Table:
 
     def _version_read(self, key: int, value: Value) -> int:
         initial = self.initial[key]
-        is_initial = value is initial or _name(value) == _name(initial)
+        is_initial = value is initial or quick_identity(value) == quick_identity(initial)
         return NO_VERSION if is_initial else self._version(key, value)
 
     def _version(self, key: int, value: Value) -> int:
-        name = value if type(value) is int else _name(value)
+        name = value if type(value) is int else quick_identity(value)
         versions = self._versions[key]
         version = versions.get(name)
         if version is None:
@@ -284,11 +284,6 @@ class _Table:
             self.values.append(value)
             self.version_key.append(key)
         return version
-
-
-def _name(value: Value) -> Hashable:
-    # A plain int can stand for itself, as no other value's identity is an int.
-    return value if type(value) is int else identity(value)
 
 
 def _beyond(initial: tuple[Value, ...], lists: list[tuple[Value, ...]]) -> list[tuple[Value, ...]]:

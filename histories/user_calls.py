@@ -38,7 +38,7 @@ def restore_calls(history: History, *users: object) -> History:
     Raises:
         MalformedHistory: No class has the name and the fields of some call.
     """
-    if not any(isinstance(op.call, StoredCall) for op in history.ops):
+    if not any(type(op.call) is StoredCall for op in history.ops):
         return history
     known = [kind for kind in classes_seen_by(users) if not issubclass(kind, Struct)]
     known += all_classes()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 import math
-from collections.abc import Hashable, Mapping, Set
+from collections.abc import Hashable, Iterable, Mapping, Set
 from typing import Any, Final, NoReturn
 
 from msgspec import Struct, structs
@@ -26,6 +26,7 @@ from hearsay.histories.call import (
 from hearsay.histories.errors import NotAValue
 
 _ATOMS: Final = frozenset({int, str, bool, bytes, type(None)})
+_INT: Final = frozenset({int})
 _DEPTH_MAX: Final = 64
 _HOW: Final = "a call is an instance of a @dataclass(frozen=True) that inherits from hearsay.Call"
 
@@ -175,6 +176,20 @@ def identity(value: object) -> Hashable:
     if isinstance(value, dict):
         return dict, frozenset(map(identity, value.items()))
     return kind, value
+
+
+def quick_identity(value: Any) -> Hashable:
+    """Return a key that tells values apart as ``identity`` does, but is not for ``value_of``.
+
+    Most values are ints or tuples of ints. These stand for themselves, as no ``identity`` does.
+    """
+    kind = type(value)
+    return value if kind is int or (kind is tuple and are_ints(value)) else identity(value)
+
+
+def are_ints(values: Iterable[object]) -> bool:
+    """Return whether all are plain ints; a bool is not one."""
+    return _INT.issuperset(map(type, values))
 
 
 def value_of(identified: Any) -> Any:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
@@ -13,7 +13,7 @@ from hearsay.histories.call import Ok, Read, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import same
+from hearsay.histories.values import are_ints, quick_identity, same
 
 
 @dataclass(slots=True)
@@ -78,6 +78,11 @@ def elements_of(value: Value) -> tuple[Value, ...]:
     if value is None:
         return ()
     return value if isinstance(value, tuple) else (value,)
+
+
+def names_of(elements: tuple[Value, ...]) -> tuple[Hashable, ...]:
+    """Return the ``quick_identity`` of each element."""
+    return elements if are_ints(elements) else tuple(map(quick_identity, elements))
 
 
 Seen: TypeAlias = tuple[tuple[str, Value], ...]

@@ -32,7 +32,7 @@ from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.values import identity, same
 
-_CHANGES: Final = (Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send)
+_CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
 
 def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = False) -> Verdict:
@@ -101,8 +101,9 @@ def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
     for op in history.ops:
         steps = steps_of(op.call)
         if op.invoked < history.last_reads_from:
-            if not isinstance(op.outcome, Failed):
-                unread.update(step.key for step in steps if isinstance(step, _CHANGES))
+            for step in steps:
+                if type(step) in _CHANGES and type(op.outcome) is not Failed:
+                    unread.add(step.key)
         elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
             has_tried = True
             if isinstance(op.outcome, Ok):
@@ -119,7 +120,7 @@ _Seen = Sequence[tuple[Op, Value]]
 
 @dataclass(slots=True)
 class _Object:
-    """The calls on one key: the steps that may have changed it, and its reads by their index."""
+    """The calls on one key: the steps that may have changed it, and its late reads by index."""
 
     initial: Value
     changes: list[tuple[Op, Call | Micro]] = field(default_factory=list)
@@ -191,10 +192,11 @@ def _objects(history: History) -> dict[str, _Object]:
         return objects[key]
 
     for op in history.ops:
-        for key, value in values_read(op):
-            at(key).reads[op.index] = op, value
+        if op.invoked >= history.last_reads_from:  # No earlier read is final.
+            for key, value in values_read(op):
+                at(key).reads[op.index] = op, value
         for step in steps_of(op.call):
-            if not isinstance(step, Read) and not _had_no_effect(op):
+            if type(step) is not Read and not _had_no_effect(op):
                 at(step.key).changes.append((op, step))
     return objects
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.checker.by_workload.answers import anomaly, elements_of
+from hearsay.checker.by_workload.answers import anomaly, elements_of, names_of
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Value, Write
 from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import identity
+from hearsay.histories.values import quick_identity
 
 
 class Terms(NamedTuple):
@@ -76,25 +77,24 @@ def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator
         for step in steps_of(op.call):
             match step:
                 case Write(value=value) | Add(element=value) | Append(element=value):
-                    writes.setdefault((step.key, identity(value)), []).append(op)
+                    writes.setdefault((step.key, quick_identity(value)), []).append(op)
                 case Read():
                     keys.append(step.key)
                 case _:
                     pass
         if keys and isinstance(op.outcome, Ok):
             reads.append((op, keys))
-    checked = {
-        (key, identity(value))
-        for key, held in history.initial.contents.items()
-        for value in elements_of(held)
-    }
+    checked = defaultdict[str, set[Hashable]](set)
+    for key, held in history.initial.contents.items():
+        checked[key].update(names_of(elements_of(held)))
     for op, keys in sorted(reads, key=lambda read: read[0].completed):
         assert isinstance(op.outcome, Ok)
         for key, answer in zip(keys, op.outcome.values, strict=True):
-            for element in elements_of(answer):
-                if (name := (key, identity(element))) in checked:
+            known, elements = checked[key], elements_of(answer)
+            for name, element in zip(names_of(elements), elements, strict=True):
+                if name in known:
                     continue
-                checked.add(name)
+                known.add(name)
                 seen = f"{describe_value(element)} was read from {describe_key(key)}"
-                if wrong := without_origin(op, writes.get(name, ()), seen, terms, element):
+                if wrong := without_origin(op, writes.get((key, name), ()), seen, terms, element):
                     yield wrong

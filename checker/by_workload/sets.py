@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly, elements_of
+from hearsay.checker.by_workload.answers import Tally, anomaly, elements_of, names_of
 from hearsay.checker.by_workload.origins import Terms, reads_without_origin
 from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
-from hearsay.histories.op import Op, precedes
+from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.quantities import format_count
-from hearsay.histories.values import identity
+from hearsay.histories.values import quick_identity
 
 _SOURCE: Final = "Jepsen, set-full"
 _TERMS: Final = Terms.alike(_SOURCE, "added", "unexpected-element")
@@ -125,7 +127,7 @@ class _Set:
     def duplicates(self) -> Iterator[Anomaly]:
         for op in self.reads:
             members = _members(op)
-            names = list(map(identity, members))
+            names = names_of(members)
             if len(set(names)) < len(names):
                 twice = next(value for at, value in enumerate(members) if names[at] in names[:at])
                 text = f"{describe_value(twice)} is in {describe_key(self.key)} more than once"
@@ -133,17 +135,14 @@ class _Set:
 
     def missed(self, element: _Element) -> list[Op]:
         """Return the reads that lack an element that was known to be there when they began."""
-        # Only a process's own calls can precede a read without having ended before it began.
-        first_of: dict[int, Op] = {}
-        for op in sorted((*element.acknowledged, *element.seen.values()), key=lambda op: -op.index):
-            first_of[op.process] = op
-        known_at = min((op.completed for op in first_of.values()), default=None)
+        proofs = [*element.acknowledged, *element.seen.values()]
+        known_at = min([op.completed for op in proofs], default=FOREVER)
         return [
             read
-            for read in self.reads
-            if known_at is not None
-            and read.index not in element.seen
-            and (read.invoked > known_at or first_of.get(read.process, read).index < read.index)
+            for read in self.reads[bisect_left(self.reads, known_at, key=attrgetter("invoked")) :]
+            if read.index not in element.seen
+            # Only a process's own calls can precede a read without having ended before it began.
+            and (read.invoked > known_at or element.proof_for(read) is not None)
         ]
 
     def has_lost(self, element: _Element) -> bool:
@@ -207,9 +206,8 @@ def _sets(history: History, tally: Tally, *, all_reads: bool) -> list[_Set]:
         finals = final_reads(reads, history, is_ending_known=is_ending_known)
         reads = reads if all_reads else sorted(finals, key=lambda op: op.index)
         for read in reads:
-            for value in _members(read):
-                if (element := elements.get(identity(value))) is not None:
-                    element.seen[read.index] = read
+            for element in filter(None, map(elements.get, names_of(_members(read)))):
+                element.seen[read.index] = read
         sets.append(_Set(key, list(elements.values()), reads, finals))
     return sets
 
@@ -223,11 +221,11 @@ def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
             case _, Failed():
                 pass
             case Remove(element=value), _:
-                removed.add(identity(value))
+                removed.add(quick_identity(value))
             case Contains(), Ok():
                 tally.left_out["membership tests"] += 1
             case Add(element=value), outcome:
-                element = elements.setdefault(identity(value), _Element(value))
+                element = elements.setdefault(quick_identity(value), _Element(value))
                 element.adds.append(op)
                 element.acknowledged += [op] if isinstance(outcome, Ok) else []
             case _:

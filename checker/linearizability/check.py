@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeAlias, assert_never
+from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
 from hearsay.checker.errors import CheckerError
@@ -37,26 +37,10 @@ from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.quantities import format_count
 from hearsay.mistakes import UserCodeFailed
 
-if TYPE_CHECKING:
-    from hearsay.histories.columns import Columns
-
 _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
     " short, or replace the model by checker functions (see help(hearsay.Model))"
 )
-
-
-class _Part:
-    """The operations of one key.  Their columns are computed once, when they are first needed."""
-
-    def __init__(self, history: History) -> None:
-        self.history = history
-        self._columns: Columns | None = None
-
-    def columns(self) -> Columns:
-        if self._columns is None:
-            self._columns = self.history.columns()
-        return self._columns
 
 
 Violation: TypeAlias = Callable[[Budget], Anomaly]
@@ -128,7 +112,7 @@ def check(
 
 
 def _check(history: History, known: Model[State], budget: Budget, each: Each) -> Verdict:
-    parts = {key: _Part(part) for key, part in by_object(history, known).items()}
+    parts = by_object(history, known)
     _require_known(history, known)
     judged: dict[str, KeyVerdict] = {}
     # Importing numba takes longer than searching a small, easy history.
@@ -211,7 +195,7 @@ def _is_hard(problem: Violation | Inconclusive | None) -> bool:
 
 def _judge_near_linear(
     history: History,
-    parts: Mapping[str, _Part],
+    parts: Mapping[str, History],
     wanted: Collection[str],
     model: Model[State],
 ) -> dict[str, KeyVerdict]:
@@ -226,10 +210,7 @@ def _judge_near_linear(
     asked, among = set(wanted), history.ops
     if len(asked) < len(parts) and len(among) <= SMALL_OPS_MAX:
         among = tuple(op for op in among if op.call.key in asked)
-    if len(asked) < len(parts):
-        columns = History(tuple(among)).columns()
-    else:
-        columns = parts[next(iter(parts))].columns() if len(parts) == 1 else history.columns()
+    columns = (history if among is history.ops else History(among)).columns()
     for key, answer in zip(columns.keys, dispatch_all(columns, *identified), strict=True):
         if key not in asked:
             continue
@@ -237,14 +218,13 @@ def _judge_near_linear(
             judged[key] = KeyVerdict(None, NEAR_LINEAR)
         elif isinstance(answer, PatternCounterexample):
             within, core = ([among[row] for row in rows] for rows in (answer.evidence, answer.core))
-            part = parts[key].history
-            violation = partial(explain, key, part, None, model, within=within, core=core)
+            violation = partial(explain, key, parts[key], None, model, within=within, core=core)
             judged[key] = KeyVerdict(violation, NEAR_LINEAR)
     return judged
 
 
 def _judge_guarded(
-    parts: Mapping[str, _Part], model: Model[State], budget: Budget, small_ops_max: int, key: str
+    parts: Mapping[str, History], model: Model[State], budget: Budget, small_ops_max: int, key: str
 ) -> KeyVerdict:
     """Judge one key; if the search crashes, the key is inconclusive."""
     try:
@@ -257,16 +237,16 @@ def _judge_guarded(
 
 
 def _judge(
-    key: str, part: _Part, model: Model[State], budget: Budget, small_ops_max: int
+    key: str, part: History, model: Model[State], budget: Budget, small_ops_max: int
 ) -> KeyVerdict:
-    ops = part.history.ops
+    ops = part.ops
     found, engine = find(ops, model, budget, columns=part.columns, small_ops_max=small_ops_max)
     match found:
         case Linearizable():
             return KeyVerdict(None, engine)
         case SearchCounterexample():
             tell = explain_by_states if isinstance(model, Guarded) else explain
-            return KeyVerdict(partial(tell, key, part.history, found, model), engine)
+            return KeyVerdict(partial(tell, key, part, found, model), engine)
         case Undecided(cause=cause, at=at, configurations=configurations):
             op = next(op for op in ops if op.index == at)
             what = (

@@ -13,6 +13,7 @@ from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.histories.call import Enqueue
 from hearsay.histories.history import History
 
 
@@ -41,6 +42,8 @@ def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict
 def _with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:
     """Count what never came out of a run's queues; a file does not say if they were drained."""
     if not isinstance(verdict, Invalid) or verdict.loss or not history.last_reads_from:
+        return verdict
+    if not any(type(op.call) is Enqueue for op in history.ops):
         return verdict
     total = TotalQueueChecker().check(history, Budget())
     return replace(verdict, loss=total.loss) if isinstance(total, Invalid) else verdict

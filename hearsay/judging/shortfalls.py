@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hearsay.histories.call import Ok
-from hearsay.histories.cluster.event import MAIN_PHASE, Completed, Event, Invoked, Note
+from hearsay.histories.cluster.event import MAIN_PHASE, Event, Note, without_calls
 from hearsay.histories.cluster.poll import UNANSWERED
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import SECOND
+from hearsay.histories.op import SECOND, Op
+from hearsay.histories.pairing import UNFINISHED
 from hearsay.histories.quantities import format_count
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
@@ -32,11 +35,6 @@ class _Span(NamedTuple):
     ended: int
 
 
-class _Call(NamedTuple):
-    began: int
-    end: Completed
-
-
 def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
@@ -44,19 +42,19 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
 
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
-    marks = [e.time for e in events if isinstance(e, Note) and e.text.startswith(MAIN_PHASE)]
+    notes = [event for event in without_calls(events) if isinstance(event, Note)]
+    marks = [note.time for note in notes if note.text.startswith(MAIN_PHASE)]
     if record.is_simulated or len(marks) < 2:
         return []
     options, main = record.options, _Span(marks[0], marks[1])
-    began = {e.op: e.time for e in events if isinstance(e, Invoked) and e.time <= main.ended}
-    calls = [_Call(began[e.op], e) for e in events if isinstance(e, Completed) and e.op in began]
+    calls = [op for op in history.ops if op.invoked <= main.ended and op.outcome is not UNFINISHED]
     calm = list(_between(history.faults, main, options.operation_timeout_ms * SECOND // 1000))
-    undisturbed = [call for call in calls if any(a <= call.began <= b for a, b in calm)]
+    undisturbed = [call for span in calm for call in _begun_in(span, calls)]
     return [
         *_missed_rate(options, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
         *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.suffered, calls),
-        *(e.text for e in events if isinstance(e, Note) and e.text.startswith(UNANSWERED)),
+        *(note.text for note in notes if note.text.startswith(UNANSWERED)),
     ]
 
 
@@ -71,6 +69,12 @@ def _between(faults: Sequence[FaultWindow], main: _Span, timeout: int) -> Iterat
         yield _Span(began, main.ended)
 
 
+def _begun_in(span: _Span, calls: Sequence[Op]) -> Sequence[Op]:
+    began = attrgetter("invoked")
+    first = bisect_left(calls, span.began, key=began)
+    return calls[first : bisect_right(calls, span.ended, key=began)]
+
+
 def _missed_rate(options: RunOptions, made: int, seconds: float) -> Iterator[str]:
     expected = options.rate_hz * seconds
     if made < min(RATE_SHARE_MIN * expected, expected - CHANCE * math.sqrt(expected)):
@@ -81,15 +85,15 @@ def _missed_rate(options: RunOptions, made: int, seconds: float) -> Iterator[str
 
 
 def _silent_nodes(
-    options: RunOptions, calls: Sequence[_Call], undisturbed: Sequence[_Call]
+    options: RunOptions, calls: Sequence[Op], undisturbed: Sequence[Op]
 ) -> Iterator[str]:
-    asked = Counter(call.end.node for call in calls)
-    answered = {call.end.node for call in calls if isinstance(call.end.outcome, Ok)}
-    unexcused = {call.end.node for call in undisturbed}
+    asked = Counter(map(attrgetter("node"), calls))
+    answered = {call.node for call in calls if isinstance(call.outcome, Ok)}
+    unexcused = {call.node for call in undisturbed}
     for node in (f"n{number}" for number in range(options.nodes)):
         if node in unexcused - answered:
-            ends = (call.end for call in calls if call.end.node == node)
-            reasons = Counter(e.outcome.reason for e in ends if not isinstance(e.outcome, Ok))
+            ends = (call.outcome for call in calls if call.node == node)
+            reasons = Counter(end.reason for end in ends if not isinstance(end, Ok))
             yield (
                 f"{node} answered nothing:"
                 f" none of its {format_count(asked[node], 'call')} succeeded"
@@ -99,13 +103,13 @@ def _silent_nodes(
             yield f"{node} answered nothing: no client asked it; raise --concurrency"
 
 
-def _standstill(faults: Sequence[FaultWindow], calls: Sequence[_Call]) -> Iterator[str]:
+def _standstill(faults: Sequence[FaultWindow], calls: Sequence[Op]) -> Iterator[str]:
     spans = [_Span(fault.began, fault.ended - UNDOING_NS) for fault in faults]
     tried = 0
-    for began, end in calls:
+    for call in calls:
         for span in spans:
-            if span.began <= began <= span.ended:
-                if isinstance(end.outcome, Ok) and end.time <= span.ended:
+            if span.began <= call.invoked <= span.ended:
+                if isinstance(call.outcome, Ok) and call.completed <= span.ended:
                     return
                 tried += 1
                 break

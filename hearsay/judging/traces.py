@@ -13,7 +13,7 @@ from hearsay.checker.base import Deadline
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial import record_steps
 from hearsay.checker.verdict import Observations
-from hearsay.histories.cluster.event import Event, FaultBegan, Opened
+from hearsay.histories.cluster.event import Event, FaultBegan, Opened, without_calls
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, event_of
 from hearsay.histories.cluster.trace import NodeEvent
@@ -73,7 +73,7 @@ def traces_of_run(run: RunDirectory, record: RunRecord, events: Sequence[Event])
     changed = [Path(name).stem for name in broken_seals(run, [f"{n}.jsonl" for n in nodes])]
     if not files and not changed:
         return NodeTraces(steps={})
-    end = max((event.time for event in events if not isinstance(event, Opened)), default=0)
+    end = max((event.time for event in events[-1:] if not isinstance(event, Opened)), default=0)
 
     def on_journal(at: float) -> float | None:
         at -= record.clock_origin_ns
@@ -97,7 +97,7 @@ def traces_of_run(run: RunDirectory, record: RunRecord, events: Sequence[Event])
         # A fault of the user's own may do anything to a disk.
         forgetful={
             node
-            for event in events
+            for event in without_calls(events)
             if isinstance(event, FaultBegan)
             and Effect.FORGETS in EFFECTS.get(event.kind, Effect.FORGETS)
             for node in event.nodes or nodes

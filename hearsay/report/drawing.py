@@ -8,6 +8,7 @@ minute, would otherwise be five invisible dots.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -103,8 +104,10 @@ def draw(
     history's times are nanoseconds, and false if they are just sequence numbers.  Long
     answers are shown around the printed ``elements``.
     """
-    named = frozenset(evidence)
-    found = [op for op in history.ops if op.index in named]
+    found: list[Op] = []
+    for index in set(evidence):
+        with suppress(KeyError):
+            found.append(history.op(index))
     if not found:
         return None
     ops = sorted(found, key=lambda op: (op.completed, op.index))[-OPS_MAX:]

@@ -11,7 +11,7 @@ from typing import Final
 from hearsay.checker.verdict import Invalid
 from hearsay.errors import ReportError
 from hearsay.files import replace_file, writing
-from hearsay.histories.cluster.event import NodeDied, Note
+from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
@@ -111,18 +111,19 @@ def _write_report(
         ReportError: The report could not be made or written.  The verdict stands nevertheless.
     """
     record, history = analysis.record, analysis.history
+    events = without_calls(analysis.events)
     observations = read_observations(run.observations)
     life = life_of(
         [f"n{number}" for number in range(record.options.nodes)],
         analysis.life,
-        events=analysis.events,
+        events=events,
         faults=history.faults,
         polls=read_polls(run.polls) if run.polls.exists() else (),
         observations=observations,
     )
     logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
     turns = [at for fault in history.faults for at in (fault.began, fault.ended)]
-    turns += [event.time for event in analysis.events if isinstance(event, NodeDied)]
+    turns += [event.time for event in events if isinstance(event, NodeDied)]
     page = render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
@@ -133,7 +134,7 @@ def _write_report(
             history=history,
             cluster=life,
             logs=logs.around(_violated(analysis), turns or [0]),
-            notes=tuple(event for event in analysis.events if isinstance(event, Note)),
+            notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
             messages=messages,
             routes=routes,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import UNSET, Struct, UnsetType
@@ -162,3 +163,14 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note"):
 Event: TypeAlias = (
     Opened | Invoked | Completed | FaultBegan | FaultEnded | NodeDied | LogAlarm | Settled | Note
 )
+
+
+def without_calls(events: Iterable[Event]) -> list[Event]:
+    """Return the few events that are neither invocations nor completions.
+
+    This takes a fraction of the time of one search with ``isinstance`` or ``match``.
+    """
+    return [event for event in events if type(event) not in _OF_CALLS]
+
+
+_OF_CALLS: Final = frozenset({Invoked, Completed})
