@@ -10,7 +10,8 @@ import json
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
+from socket import create_connection
 from typing import Any, Literal
 
 from hearsay import (
@@ -40,14 +41,56 @@ def encode(value: object) -> str:
     return b64encode(json.dumps(value).encode()).decode()
 
 
-class Client:
+class Gateway:
+    """A connection to etcd's JSON gateway.  `http.client` would take most of a call's time."""
+
+    def __init__(self, node: Node) -> None:
+        self.node = node
+        self.open()
+
+    def open(self) -> None:
+        with create_connection((self.node.host, self.node.port()), timeout=5) as connection:
+            self.file = connection.makefile("rwb")  # It keeps the connection open.
+
+    def send(self, path: str, question: object = None) -> int:
+        """Send a request; return the length of the answer in `file`, or -1 if it has no limit."""
+        if self.file.closed:
+            self.open()
+        method, body = ("GET", "") if question is None else ("POST", json.dumps(question))
+        # In HTTP/1.0, no answer comes in chunks: a long one ends with the connection.
+        head = f"{method} {path} HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: {len(body)}"
+        self.file.write(f"{head}\r\n\r\n{body}".encode())
+        self.file.flush()
+        status, length = self.file.readline(), -1
+        while (header := self.file.readline()) != b"\r\n":
+            if not header:
+                raise ConnectionResetError("the connection ended before the answer came")
+            if header.startswith(b"Content-Length:"):
+                length = int(header.partition(b":")[2])
+        if b" 200 " not in status:  # The call may still have been executed.
+            raise HTTPException(self.receive(length)["message"])
+        return length
+
+    def receive(self, length: int) -> Any:
+        answer = self.file.read(length)
+        if length < 0:
+            self.close()
+        return json.loads(answer)
+
+    def ask(self, method: str, question: object) -> Any:
+        return self.receive(self.send(f"/v3/{method}", question))
+
+    def close(self) -> None:
+        self.file.close()
+
+
+class Client(Gateway):
     def __init__(self, node: Node, reads: str = "linearizable", lease: int = 0) -> None:
-        self.node, self.local, self.seconds = node, reads == "serializable", lease
-        self.http = HTTPConnection(node.host, node.port(), timeout=5)
-        self.http.connect()
+        super().__init__(node)
+        self.local, self.seconds = reads == "serializable", lease
         self.seen: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
         self.written: dict[str, Any] = {}
-        self.watches: dict[tuple[str, int], Any] = {}  # Open streams by (log, next revision).
+        self.watches: dict[tuple[str, int], Gateway] = {}  # Streams by (log, next revision).
 
     def call(self, call: Call) -> Outcome:
         self.seen, self.written, self.lease = {}, {}, "0"
@@ -75,6 +118,8 @@ class Client:
                 return Failed("somebody else has the lock")
             case _:
                 outcome = in_steps(call, self.step)
+        if not self.written and len(self.seen) == 1:
+            return outcome  # A single read is atomic by itself.
         return outcome if self.commit() else Failed("changed meanwhile")
 
     def step(self, step: Step) -> object:
@@ -108,26 +153,14 @@ class Client:
         newest = max((int(each["mod_revision"]) for each in held), default=0)
         stream, seen = self.watches.pop((log, start), None), list[Any]()
         if stream is None:
-            http = Client(self.node).http
-            question = {"create_request": {**keys, "start_revision": start}}
-            http.request("POST", "/v3/watch", json.dumps(question))
-            stream = http.getresponse()
+            stream = Gateway(self.node)
+            stream.send("/v3/watch", {"create_request": {**keys, "start_revision": start}})
         while start <= newest:
-            for event in json.loads(stream.readline())["result"].get("events", ()):
+            for event in json.loads(stream.file.readline())["result"].get("events", ()):
                 start = int(event["kv"]["mod_revision"]) + 1
                 seen += start - 1, json.loads(b64decode(event["kv"]["value"]))
         self.watches[log, start] = stream
         return tuple(seen)
-
-    def ask(self, method: str, question: object) -> dict[str, Any]:
-        self.http.request("POST", f"/v3/{method}", json.dumps(question))
-        answer: dict[str, Any] = json.load(self.http.getresponse())
-        if "error" in answer:
-            raise HTTPException(answer["error"])  # The call may still have been executed.
-        return answer
-
-    def close(self) -> None:
-        self.http.close()
 
 
 class Etcd(System):
@@ -168,8 +201,7 @@ class Etcd(System):
         with closing(Client(node)) as client:
             state = client.ask("maintenance/status", {})
             # That answer has the term of the last applied entry; a new leader's own is higher.
-            client.http.request("GET", "/debug/vars")
-            raft = json.load(client.http.getresponse())["raft.status"]
+            raft = client.receive(client.send("/debug/vars"))["raft.status"]
         commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
         return Status(
             term=raft["term"],

@@ -30,7 +30,7 @@ class Client(etcd.Client):
         self.ask("lock/unlock", {"key": self.lock})
         return outcome
 
-    def ask(self, method: str, question: Any) -> dict[str, Any]:
+    def ask(self, method: str, question: Any) -> Any:
         if method == "kv/txn":  # Replace the usual check for conflicts, to rely on the lock.
             sleep(WORK_S)
             is_held = {"key": self.lock, "target": "VERSION", "version": 1}
