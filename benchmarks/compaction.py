@@ -83,7 +83,8 @@ class Cluster:
 
     async def write(self, numbers: Iterator[int], name: str) -> None:
         """Write one entry for each of ``numbers``, as one client named ``name``."""
-        client = GrpcClient(ClientId(name), self.addresses, NodeId("n0"), CLUSTER, PATIENCE)
+        connections = Connections(self.addresses, CLUSTER)
+        client = GrpcClient(ClientId(name), connections, NodeId("n0"), PATIENCE)
         try:
             for number in numbers:
                 command = (

@@ -43,7 +43,7 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
     tell,
     text_of,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.machine import CLOCK_CONDITIONS
 from hearsay.system_under_test.names import NodeId
@@ -53,6 +53,11 @@ from hearsay.wall_clock import deadline_after, pause
 
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
+SHARING_RATE_MIN_HZ: Final = 500
+"""From this rate on, processes share connections, so that their calls travel in batches.
+
+Below it, each has its own, so that faults of connections have more to hit.
+"""
 
 
 class GossipRaft(System):
@@ -79,6 +84,9 @@ class GossipRaft(System):
         self._policy = policy_of(clients_of(options))
         self._damage_rng = options.stream("damage")
         self._security: Security | None = None
+        self._connections: Connections | None = None
+        # The fault "crowd" needs many connections to refuse.
+        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
         self._closing = AsyncExitStack()
         self._hurt: set[str] = set()
         """The nodes whose data were lost or damaged, and which have not answered since."""
@@ -122,15 +130,18 @@ class GossipRaft(System):
         await self._closing.aclose()
 
     def connect(self, node: Node) -> SessionClient:
-        routes = {**node.peers, node.name: _address(node)}
+        # A process leaves after a time-out, which a dead connection may have caused.  So its
+        # successors share new ones.
+        if not self._shares or self._connections is None or self._connections.was_left:
+            routes = {**node.peers, node.name: _address(node)}
+            addresses = {NodeId(member): routes[member] for member in node.members}
+            self._connections = Connections(addresses, self._cluster, self._security)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
-            {NodeId(member): routes[member] for member in node.members},
+            self._connections,
             NodeId(node.name),
-            self._cluster,
             session_timeouts(self._options),
             policy=self._policy,
-            security=self._security,
             witness=self._client_log.record_attempt,
         )
         return SessionClient(session, node.workload, Consistency(self._options.reads))

@@ -59,7 +59,12 @@ text that says why there is none.
 class Connections:
     """One connection to each node, made when it is first used.
 
-    ``addresses`` are where this client reaches the nodes, for instance those of proxies.
+    ``addresses`` are where the nodes are reached, for instance those of proxies.  Clients that
+    share connections cost far less, because their requests and the replies travel in batches.
+
+    Attributes:
+        users: The clients that use these connections.
+        was_left: True once one of them has been closed.
     """
 
     opened = 0
@@ -71,6 +76,8 @@ class Connections:
         self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None = None
     ) -> None:
         self.codec: Final = Codec(cluster)
+        self.users: Final[set[GrpcClient]] = set()
+        self.was_left = False
         self._given = frozenset(addresses)
         self._addresses = dict(addresses)
         self._security = security
@@ -113,14 +120,9 @@ class Connections:
             )
             raise CodecError(problem)
         peer = self._peer(message.target)
-        try:
-            # Spend at most half the timeout on connecting, so that the caller learns in time that
-            # the request was never sent.
-            async with asyncio.timeout(min(CONNECT_TIMEOUT_S, timeout_s / 2)):
-                connected = await peer.connected()
-        except TimeoutError:
-            connected = False
-        if not connected:
+        # Spend at most half the timeout on connecting, so that the caller learns in time that the
+        # request was never sent.
+        if not await peer.connected(min(CONNECT_TIMEOUT_S, timeout_s / 2)):
             raise NotConnected(f"{message.target} cannot be reached")
         try:
             answer = self.codec.decode(await peer.call(request, timeout_s))
@@ -187,7 +189,8 @@ class SessionRunner:
         finally:
             self._ending = None
             self._asked = None
-            self._clock.cancel()
+            if self.session.busy:  # Otherwise the timer is harmless, and serves the next operation.
+                self._clock.cancel()
             for sent in self._sent:
                 sent.cancel()
 
@@ -262,27 +265,22 @@ class SessionRunner:
 
 
 class GrpcClient:
-    """One logical client with connections of its own."""
+    """One logical client.  It uses ``connections``, which others may share, until it is closed."""
 
     def __init__(
         self,
         client: ClientId,
-        addresses: Mapping[NodeId, str],
+        connections: Connections,
         contact: NodeId,
-        cluster: str,
         timeouts: SessionTimeouts | None = None,
         *,
         policy: ClientPolicy = CAREFUL,
-        security: Security | None = None,
         witness: Witness | None = None,
     ) -> None:
-        """Prepare the client without connecting.
-
-        ``addresses`` are where it reaches the nodes, for instance those of proxies; it tries
-        ``contact`` first.
-        """
+        """Prepare the client without connecting; it will try the node ``contact`` first."""
         timeouts = SessionTimeouts() if timeouts is None else timeouts
-        self._connections = Connections(addresses, cluster, security)
+        self._connections = connections
+        connections.users.add(self)
         session = ClientSession(client, self._connections.nodes, contact, timeouts, policy)
         self._runner = SessionRunner(session, self._connections, timeouts, witness=witness)
 
@@ -305,4 +303,8 @@ class GrpcClient:
         return await self._runner.call(request)
 
     async def close(self) -> None:
-        await self._connections.close()
+        """Leave the connections; the last client that leaves closes them."""
+        self._connections.users.discard(self)
+        self._connections.was_left = True
+        if not self._connections.users:
+            await self._connections.close()

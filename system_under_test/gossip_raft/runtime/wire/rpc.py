@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
@@ -61,6 +62,7 @@ SERVER_OPTIONS: Final = (
     # A second process on the same port must fail, not share it.
     ("grpc.so_reuseport", 0),
 )
+_UNDECIDED: Final = (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING)
 
 log = logging.getLogger(__name__)
 
@@ -149,19 +151,16 @@ class Peer:
         reply: bytes = await self._callables[method.request](data, timeout=timeout_s)
         return reply
 
-    async def connected(self) -> bool:
+    async def connected(self, timeout_s: float) -> bool:
         """Wait until the channel has connected or failed to; return whether it is connected."""
-        while True:
-            state = self.channel.get_state(try_to_connect=True)
-            match state:
-                case grpc.ChannelConnectivity.READY:
-                    return True
-                case grpc.ChannelConnectivity.TRANSIENT_FAILURE:
-                    return False
-                case grpc.ChannelConnectivity.SHUTDOWN:
-                    return False
-                case _:
-                    await self.channel.wait_for_state_change(state)
+        state = self.channel.get_state(try_to_connect=True)
+        if state in _UNDECIDED:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(timeout_s):
+                    while state in _UNDECIDED:
+                        await self.channel.wait_for_state_change(state)
+                        state = self.channel.get_state(try_to_connect=True)
+        return state is grpc.ChannelConnectivity.READY
 
 
 def parse_reply(request: WireRequest, data: bytes) -> WireMessage:

@@ -72,7 +72,7 @@ class Asked:
     async def impose(self, condition: Condition, link: Link = THERE) -> None:
         """Impose ``condition`` on ``link``, then wait until our gRPC client is connected."""
         await self.layer.impose([link], condition)
-        assert await self._peer.connected()
+        assert await self._peer.connected(timeout_s=30)
 
 
 @asynccontextmanager

@@ -98,9 +98,8 @@ class LiveCluster:
 
     def client(self, contact: str = "n0", timeouts: SessionTimeouts = PATIENCE) -> GrpcClient:
         name = ClientId(f"c{next(self._names)}")
-        return GrpcClient(
-            name, self.addresses, NodeId(contact), "test", timeouts, security=self.security
-        )
+        connections = Connections(self.addresses, "test", self.security)
+        return GrpcClient(name, connections, NodeId(contact), timeouts)
 
     async def write(self, *commands: Command, contact: str = "n0") -> Results:
         reply = await self._answer(Execute(commands), contact)

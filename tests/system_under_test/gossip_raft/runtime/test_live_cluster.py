@@ -153,9 +153,8 @@ async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
         assert (await node.start()).incarnation == incarnation
         client = GrpcClient(
             ClientId(f"c{incarnation}"),
-            {NodeId("n0"): (await node.start()).address},
+            Connections({NodeId("n0"): (await node.start()).address}, "test"),
             NodeId("n0"),
-            "test",
         )
         assert isinstance(await client.call(Execute((Put("x", incarnation),))), CallAnswered)
         await client.close()

@@ -26,7 +26,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, N
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
@@ -75,9 +75,8 @@ class Writer:
         self.progress = asyncio.Event()
         self._stopping = False
         addresses = {**cluster.addresses, N3: fourth}
-        self._client = GrpcClient(
-            ClientId(name), addresses, NodeId("n0"), "test", PATIENCE, security=cluster.security
-        )
+        connections = Connections(addresses, "test", cluster.security)
+        self._client = GrpcClient(ClientId(name), connections, NodeId("n0"), PATIENCE)
         self._name = name
         self._task = asyncio.get_running_loop().create_task(self._run())
 
@@ -148,9 +147,8 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bo
             await progress(writers)
         for writer in writers:
             await writer.stop()
-        client = GrpcClient(
-            ClientId("last"), {N3: address}, N3, "test", PATIENCE, security=cluster.security
-        )
+        connections = Connections({N3: address}, "test", cluster.security)
+        client = GrpcClient(ClientId("last"), connections, N3, PATIENCE)
         ending = await client.call(Execute((Put("y", 1),)))
         assert isinstance(ending, CallAnswered)
         await client.close()

@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put, Requ
 from hearsay.system_under_test.gossip_raft.runtime.errors import PortInUse
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.metrics_page import MetricsPage
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
 from hearsay.system_under_test.names import NodeId
@@ -50,7 +50,7 @@ async def alone(tmp_path: Path) -> AsyncIterator[NodeInProcess]:
 
 
 async def write(node: NodeInProcess, count: int) -> None:
-    client = GrpcClient(ClientId("c"), {N0: node.address}, N0, "test")
+    client = GrpcClient(ClientId("c"), Connections({N0: node.address}, "test"), N0)
     for number in range(count):
         assert isinstance(await client.call(Execute((Put("x", number),))), CallAnswered)
     await client.close()

@@ -97,7 +97,7 @@ class FakeNode:
 
 
 def client_of(address: str, timeouts: SessionTimeouts = TIMEOUTS) -> GrpcClient:
-    return GrpcClient(ClientId("c"), {N0: address}, N0, "test", timeouts)
+    return GrpcClient(ClientId("c"), Connections({N0: address}, "test"), N0, timeouts)
 
 
 async def test_an_answer_ends_the_call() -> None:
@@ -117,7 +117,8 @@ async def test_a_witness_hears_how_every_transmission_ended() -> None:
         heard.append(arguments)
 
     def client_at(address: str, timeouts: SessionTimeouts) -> GrpcClient:
-        return GrpcClient(ClientId("c"), {N0: address}, N0, "test", timeouts, witness=witness)
+        connections = Connections({N0: address}, "test")
+        return GrpcClient(ClientId("c"), connections, N0, timeouts, witness=witness)
 
     async with FakeNode(RESULTS).serving() as node:
         client = client_at(node.address, PATIENCE)
@@ -197,7 +198,7 @@ async def test_call_on_a_connection_that_breaks_is_of_unknown_fate() -> None:
 
 async def test_an_answer_that_makes_no_sense_is_of_unknown_fate() -> None:
     async with FakeNode(RESULTS).serving() as node:
-        other = GrpcClient(ClientId("c"), {N0: node.address}, N0, "other", TIMEOUTS)
+        other = GrpcClient(ClientId("c"), Connections({N0: node.address}, "other"), N0, TIMEOUTS)
         # The node fails on a message for another cluster, so the client cannot know the outcome.
         assert isinstance(await other.call(WRITE), CallTimedOut)
         await other.close()

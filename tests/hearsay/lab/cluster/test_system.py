@@ -1,0 +1,43 @@
+"""Which processes of a live run share their connections to the built-in cluster."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from hearsay import Node, Ok, Write
+from hearsay.lab.cluster.system import system
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from tests.system_under_test.gossip_raft.runtime.wire.test_client import RESULTS, FakeNode
+
+
+@pytest.mark.parametrize(
+    ("rate_hz", "fault", "expected"), [(5000, "kill", 2), (100, "kill", 3), (5000, "crowd", 3)]
+)
+async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
+    rate_hz: int, fault: str, expected: int, tmp_path: Path
+) -> None:
+    options = RunOptions(seed=1, rate_hz=rate_hz, faults=(fault,), operation_timeout_ms=30_000)
+    cluster = system.for_run(options)
+    opened, closed = Connections.opened, Connections.closed
+    async with FakeNode(RESULTS).serving() as fake:
+        node = Node(
+            name="n0",
+            ports={"client": int(fake.address.rpartition(":")[2])},
+            directory=tmp_path / "test" / "nodes" / "n0",
+            members={"n0": {"client": fake.address}},
+        )
+        cluster.setup([node])
+        first, second = (cluster.connect(replace(node, process=process)) for process in (0, 1))
+        outcomes = [await each.call(Write("x", 1)) for each in (first, second)]
+        await first.close()
+        successor = cluster.connect(replace(node, process=2))
+        outcomes += [await each.call(Write("x", 2)) for each in (second, successor)]
+        await second.close()
+        await successor.close()
+        await cluster.teardown([node])
+    assert outcomes == [Ok()] * 4
+    assert (Connections.opened - opened, Connections.closed - closed) == (expected, expected)
