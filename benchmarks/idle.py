@@ -38,7 +38,8 @@ class PlainClient:
                 if found == expected:
                     self._registers[key] = replacement
                 return Ok((found,))
-        raise NotImplementedError(call)
+            case _:
+                raise NotImplementedError(call)
 
     def close(self) -> None:
         pass

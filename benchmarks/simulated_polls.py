@@ -64,7 +64,7 @@ class SimulatedPolling:
                 yield from self._ask(cluster, name, for_log=False)
 
     def _ask(self, cluster: SimulatedCluster, name: NodeId, *, for_log: bool) -> Iterator[int]:
-        life, asked = cluster.lives[name], cluster.scheduler.now
+        life, asked = cluster.lives[name], Nanos(cluster.scheduler.now)
         if not _answers(life):
             return
         early = self._log(life.host.node) if for_log else self._status(life.host.node)

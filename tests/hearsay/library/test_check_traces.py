@@ -10,7 +10,6 @@ import pytest
 import hearsay
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import EVENTS_PER_LOOK
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.partial_trace import schema
 from hearsay.histories.errors import MalformedHistory
@@ -120,11 +119,12 @@ def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
     golden.check(path, json.dumps(schema(), indent=1) + "\n")
 
 
-@pytest.mark.parametrize(("other", "kind"), [(BOOTS, Inconclusive), (LEADS, Invalid)])
+@pytest.mark.parametrize(
+    ("other", "in_time", "late"), [(BOOTS, 0, 3), (LEADS, 1, 1)], ids=["lawful", "two leaders"]
+)
 def test_the_deadline_cuts_a_check_short_but_keeps_what_it_found(
-    tmp_path: Path, other: str, kind: type[Verdict]
+    tmp_path: Path, other: str, in_time: int, late: int
 ) -> None:
     write(tmp_path, other, f"{LEADS}\n" * EVENTS_PER_LOOK)
-    late = judge_traces(tmp_path, Budget(deadline=lambda: True), are_complete=False)
-    assert isinstance(late.verdicts["raft"], kind)
-    assert judge_traces(tmp_path, Budget(), are_complete=False).exit_code == (other == LEADS)
+    for budget, code in ((Budget(), in_time), (Budget(deadline=lambda: True), late)):
+        assert judge_traces(tmp_path, budget, are_complete=False).exit_code == code
