@@ -25,6 +25,7 @@ import typer
 from benchmarks.measure import now_ns
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.switch import NODES, DirectEtcd
+from benchmarks.transactions import SKEWED_TXNS, skewed
 from hearsay import Call, History, Node
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
@@ -108,6 +109,19 @@ def verdict(folder: Path, scale: float) -> Iterator[Figure]:
     )
 
 
+def isolation(folder: Path, scale: float) -> Iterator[Figure]:
+    txns = round(SKEWED_TXNS * scale)
+    for keys, skew in (("skewed", 1.0), ("uniform", 0.0)):
+        file = write_edn(folder, skewed(txns, skew, reads=0.5))
+        check = ("check", file, "--workload", "wr", "--consistency-model", "snapshot-isolation")
+        execute(*HEARSAY, *check)  # This compiles the kernels.
+        yield Figure(
+            what=f"snapshot isolation of {txns:,} transactions, {keys} keys",
+            measured=f"{execute(*HEARSAY, *check).seconds:.1f} s",
+            wanted="under 5 s",
+        )
+
+
 def clone(folder: Path, scale: float) -> Iterator[Figure]:
     """Measure README's main job on the last commit, without the caches of pip and numba."""
     require("git", package="git")
@@ -138,7 +152,7 @@ def first_check(folder: Path, scale: float) -> Iterator[Figure]:
 
 ROWS: Final[Mapping[str, Callable[[Path, float], Iterator[Figure]]]] = {
     row.__name__.replace("_", "-"): row
-    for row in (idle, cluster, etcd, verdict, clone, first_check)
+    for row in (idle, cluster, etcd, verdict, isolation, clone, first_check)
 }
 
 
