@@ -41,9 +41,10 @@ class SetChecker:
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
         found = list(reads_without_origin(history, _TERMS))
         tally = Tally("elements in the last read of a set")
-        sets = _sets(history, tally, all_reads=False)
         recovered = 0
-        for each in sets:
+        lost: list[bool] = []
+        for each in _sets(history, tally, all_reads=False):
+            lost += each.losses()
             found += () if self.may_repeat else each.duplicates()
             for element in each.elements:
                 if not each.finals:
@@ -56,7 +57,7 @@ class SetChecker:
                 elif element.acknowledged:
                     tally.left_out["elements added after the last read began"] += 1
         note = f"{recovered:,} recovered from adds of unknown outcome"
-        return _with_loss(conclude(found, tally.count_observations(history), note), sets)
+        return _with_loss(conclude(found, tally.count_observations(history), note), lost)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,9 +80,10 @@ class SetFullChecker:
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
         found = list(reads_without_origin(history, _TERMS))
         tally = Tally("elements read")
-        sets = _sets(history, tally, all_reads=True)
+        lost: list[bool] = []
         stale: list[tuple[_Set, _Element, Op]] = []
-        for each in sets:
+        for each in _sets(history, tally, all_reads=True):
+            lost += each.losses()
             found += () if self.may_repeat else each.duplicates()
             for element in each.elements:
                 if each.has_lost(element):
@@ -97,7 +99,7 @@ class SetFullChecker:
         if self.linearizable and not found:
             found = [each.stale(element, read) for each, element, read in stale]
         note = format_count(len(stale), "stale element")
-        return _with_loss(conclude(found, tally.count_observations(history), note), sets)
+        return _with_loss(conclude(found, tally.count_observations(history), note), lost)
 
 
 @dataclass(slots=True)
@@ -144,6 +146,10 @@ class _Set:
             # Only a process's own calls can precede a read without having ended before it began.
             and (read.invoked > known_at or element.proof_for(read) is not None)
         ]
+
+    def losses(self) -> list[bool]:
+        """Return, for each acknowledged element, whether it is lost."""
+        return [self.has_lost(element) for element in self.elements if element.acknowledged]
 
     def has_lost(self, element: _Element) -> bool:
         return self._lacking(element) is not None
@@ -196,9 +202,8 @@ class _Set:
         )
 
 
-def _sets(history: History, tally: Tally, *, all_reads: bool) -> list[_Set]:
-    """Return each set of the history, with all its reads or only the final ones."""
-    sets = []
+def _sets(history: History, tally: Tally, *, all_reads: bool) -> Iterator[_Set]:
+    """Yield each set, with all its reads or only the final ones; together they may fill memory."""
     is_ending_known = has_ending(history)
     for key, part in history.by_key().items():
         elements = _added(part, tally)
@@ -208,8 +213,7 @@ def _sets(history: History, tally: Tally, *, all_reads: bool) -> list[_Set]:
         for read in reads:
             for element in filter(None, map(elements.get, names_of(_members(read)))):
                 element.seen[read.index] = read
-        sets.append(_Set(key, list(elements.values()), reads, finals))
-    return sets
+        yield _Set(key, list(elements.values()), reads, finals)
 
 
 def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
@@ -239,8 +243,5 @@ def _members(read: Op) -> tuple[Value, ...]:
     return elements_of(read.outcome.values[0])
 
 
-def _with_loss(verdict: Verdict, sets: list[_Set]) -> Verdict:
-    lost = [
-        each.has_lost(element) for each in sets for element in each.elements if element.acknowledged
-    ]
+def _with_loss(verdict: Verdict, lost: list[bool]) -> Verdict:
     return with_loss(verdict, sum(lost), len(lost), "additions")
