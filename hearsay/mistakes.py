@@ -7,15 +7,18 @@ import sys
 import sysconfig
 import threading
 import traceback
+import weakref
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from types import CodeType, FrameType
-from typing import Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from hearsay.errors import BadInput
 
 Answer = TypeVar("Answer")
+_Works: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
 
 _LOOKS: Final = 20
 """A call hangs if it is found running this many times in a row."""
@@ -89,41 +92,71 @@ def mistake_in(function: Callable[..., object], problem: str) -> UserCodeFailed:
 
 
 def watched(work: Callable[[], Answer], what: str, seconds: float) -> Answer:
-    """Do ``work``, which may take long and calls user code, but give up if such a call hangs.
+    """Do ``work`` once, as ``WatchedThread.do`` does."""
+    return WatchedThread().do(work, what, seconds)
 
-    Raises:
-        UserCodeFailed: One call into user code, which ``what`` names, lasted ``seconds``.
-        BaseException: Whatever ``work`` raises.
-    """
-    answers: list[Answer] = []
-    errors: list[BaseException] = []
 
-    def run() -> None:
+class WatchedThread:
+    """A thread for work that calls user code.  It ends when this object is freed."""
+
+    def __init__(self) -> None:
+        self._thread: threading.Thread | None = None
+
+    def do(self, work: Callable[[], Answer], what: str, seconds: float) -> Answer:
+        """Do ``work``, which may take long, but give up if one call into user code hangs.
+
+        Raises:
+            UserCodeFailed: One call into user code, which ``what`` names, lasted ``seconds``.
+            BaseException: Whatever ``work`` raises.
+        """
+        thread = self._thread
+        if thread is None or not thread.is_alive():  # A forked process has no threads.
+            thread = self._start()
+        answers: SimpleQueue[tuple[Answer, BaseException | None]] = SimpleQueue()
         try:
-            answers.append(work())
-        except BaseException as error:  # noqa: BLE001  It is raised again in the caller's thread.
-            errors.append(error)
-
-    thread = threading.Thread(target=run, name="user code", daemon=True)
-    thread.start()
-    call, looks = None, 0
-    try:
-        while thread.is_alive():
-            thread.join(seconds / _LOOKS)
-            now = next((each for each in _stack(thread) if _is_users(each.f_code)), None)
-            call, looks = now, looks + 1 if now is not None and now is call else 0
-            if looks == _LOOKS:
-                raise UserCodeFailed(
-                    f"{what} did not return within {seconds:g} s ({blocked_at(thread)})"
-                )
-    finally:
-        if thread.is_alive():  # In a notebook, it would spin on for as long as the kernel lives.
+            self._works.put((work, answers))
+            answer, error = _wait_for(answers, thread, what, seconds)
+        except BaseException:  # In a notebook, it would spin on for as long as the kernel lives.
+            self._thread = None
             ctypes.pythonapi.PyThreadState_SetAsyncExc(
                 ctypes.c_ulong(thread.ident or 0), ctypes.py_object(KeyboardInterrupt)
             )
-    if errors:
-        raise errors[0]
-    return answers[0]
+            raise
+        if error is not None:
+            raise error
+        return answer
+
+    def _start(self) -> threading.Thread:
+        self._works: _Works = SimpleQueue()
+        weakref.finalize(self, self._works.put, None)
+        self._thread = threading.Thread(
+            target=_serve, args=(self._works,), name="user code", daemon=True
+        )
+        self._thread.start()
+        return self._thread
+
+
+def _serve(works: _Works) -> None:
+    with suppress(KeyboardInterrupt):  # Its work was given up just as that ended.
+        while (order := works.get()) is not None:
+            try:
+                order[1].put((order[0](), None))
+            except BaseException as error:  # noqa: BLE001  The caller's thread raises it again.
+                order[1].put((None, error))
+            del order  # It may refer to the ``WatchedThread``.
+
+
+def _wait_for(
+    answers: SimpleQueue[Answer], thread: threading.Thread, what: str, seconds: float
+) -> Answer:
+    call, looks = None, 0
+    while looks < _LOOKS:
+        try:
+            return answers.get(timeout=seconds / _LOOKS)
+        except Empty:
+            now = next((each for each in _stack(thread) if _is_users(each.f_code)), None)
+            call, looks = now, looks + 1 if now is not None and now is call else 0
+    raise UserCodeFailed(f"{what} did not return within {seconds:g} s ({blocked_at(thread)})")
 
 
 def in_time(function: Callable[..., Answer], *arguments: object, seconds: float) -> Answer:

@@ -51,14 +51,13 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
     return cast("T", _Declaration(default, meaning, (least, most)))
 
 
-@dataclass(frozen=True, slots=True)
-class _Declaration:
-    default: Any
-    meaning: str = ""
-    bounds: tuple[int, int] | None = None
+class _Declaration(staticmethod):  # type: ignore[type-arg]
+    """Reads as its default.  ``staticmethod`` does that in C: generators read options often."""
 
-    def __get__(self, owner: object, kind: type) -> Any:
-        return self.default
+    def __init__(self, default: Any, meaning: str, bounds: tuple[int, int]) -> None:
+        super().__init__(default)
+        self.meaning: Final = meaning
+        self.bounds: Final = bounds
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.values import freeze_call
-from hearsay.mistakes import blaming, mistake_in, watched
+from hearsay.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.generators.base import (
@@ -41,7 +41,7 @@ def generator_of(workload: Workload, argument: object, *, is_final: bool = False
         return made
     is_plain = getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator)
     method = (workload.final_calls if is_final else workload.calls) if is_plain else make
-    guard = _Guarded(f"the workload {workload.name}", method, Calls(()))
+    guard = _Guarded(f"the workload {workload.name}", method, WatchedThread(), Calls(()))
     return guard.around(guard.ask(make, argument))
 
 
@@ -51,6 +51,7 @@ class _Guarded:
 
     what: str
     method: Callable[..., object]
+    thread: WatchedThread
     inner: Generator
 
     def next(self, context: Context) -> tuple[Step, Generator]:
@@ -71,7 +72,7 @@ class _Guarded:
                 )
 
     def update(self, completion: Completion) -> Generator:
-        if isinstance(self.inner, Calls):  # It runs no code of the user; that spares a thread.
+        if isinstance(self.inner, Calls):  # It runs no code of the user; that spares two switches.
             return self
         return self.around(self.ask(self.inner.update, completion))
 
@@ -82,11 +83,11 @@ class _Guarded:
                 f"{self.what}: {inner!r:.80} is not a generator; make one with hearsay.generators,"
                 " or yield the calls from calls(rng)",
             )
-        return replace(self, inner=inner)
+        return _Guarded(self.what, self.method, self.thread, inner)
 
     def ask(self, function: Callable[[Any], Answer], argument: object) -> Answer:
         def work() -> Answer:
             with blaming(self.what, self.method):
                 return function(argument)
 
-        return watched(work, self.what, STEP_MAX_S)
+        return self.thread.do(work, self.what, STEP_MAX_S)

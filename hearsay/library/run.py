@@ -109,8 +109,8 @@ def run(
             defaults: `workload` (a name, or a `Workload`), `faults` ("kill,pause", or a list),
             `time` (seconds), `nodes`, `concurrency`, `rate` (operations a second), `timeout`
             (milliseconds), `seed`, `at_once`, `at_events`, `schedule`, `network`, `condition`,
-            `consistency_model`; `options` (a dict) for the workload, and `set` (a dict) for the
-            system.
+            `consistency_model`, `client_processes`; `options` (a dict) for the workload, and `set`
+            (a dict) for the system.
 
     Returns:
         The run, whatever its verdict.  It is true only if it is valid.

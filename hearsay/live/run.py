@@ -19,9 +19,9 @@ from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
-from hearsay.live.loop_errors import LoopErrors
 from hearsay.live.observer import Observer
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.loop_errors import LoopErrors
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable, UnsupportedFault
@@ -98,6 +98,7 @@ async def run_live(
     _allow_many_connections()
     try:
         running = _system(options, chosen, schedule, run, system, clock=clock)
+        running.guarded.shapes = shapes_of(chosen.answers)
         running.polling.on_poll = partial(append_poll, run.polls)
         running.polling.next_fault = driver.next_fault
         await _check_supported(schedule, running)
@@ -124,7 +125,6 @@ async def run_live(
                 )
                 if monitor is not None:
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
-                running.guarded.shapes = shapes_of(chosen.answers)
                 running.guarded.on_wrong = live.interrupt
                 running.on_note = live.note
                 running.on_alarm = live.log_alarmed
@@ -202,6 +202,8 @@ def _system(
         workload=chosen.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
+        client_processes=options.client_processes,
+        concurrency=options.concurrency,
     )
 
 

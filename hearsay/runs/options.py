@@ -178,6 +178,14 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         ),
     ] = 30.0
     concurrency: Annotated[int, RunOption(help="Number of concurrent clients.")] = 10
+    client_processes: Annotated[
+        int,
+        RunOption(
+            help="Number of processes in which the clients run. Several can use more cores, but "
+            "clients then share no memory.",
+            only_live=True,
+        ),
+    ] = 1
     rate_hz: Annotated[
         float,
         RunOption(

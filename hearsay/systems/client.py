@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Set
+from collections.abc import Callable, Container, Mapping
 from functools import partial
 from inspect import getattr_static
 from typing import Any, Final, TypeAlias
-
-from msgspec import Struct
-from msgspec.structs import astuple
 
 from hearsay.histories.call import (
     Call,
@@ -21,7 +18,6 @@ from hearsay.histories.call import (
     Outcome,
     StockCall,
     answers_with,
-    fields_of,
 )
 from hearsay.histories.values import freeze_outcome
 from hearsay.mistakes import Raised, defined_at
@@ -32,15 +28,12 @@ from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.refusals import is_refusal
 from hearsay.systems.interface.system import Client
 from hearsay.systems.keys import with_prefix
+from hearsay.systems.oddities import PLAIN, Oddity, SentOddities, oddities_in
 from hearsay.systems.user_code import Job, UserThread
 from hearsay.wall_clock import monotonic_ns
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape
 
 CLOSE_MAX_S: Final = 2.0
-
-_BOOL: Final = "a bool"
-_SET: Final = "a set"
-_PLAIN: Final = frozenset({int, type(None)})
 
 
 class GuardedClient(OperationClient):
@@ -87,8 +80,7 @@ class GuardedClient(OperationClient):
             self._in_flight = in_background(self._connect_and_send(call, done))
             return
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
-        if not _is_plain(call):
-            self._system.oddities_sent.update(oddity for oddity, _ in _oddities([call]))
+        self._system.oddities_sent.add_those_of(call)
         end = partial(self._end, call, done)
         self._in_flight = job = Job(self._client.call, (asked,), self._system.clients_host, end)
         self._start(job)
@@ -258,10 +250,10 @@ class RoutedClient(OperationClient):
         await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
-def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
+def _outcome_in(answer: object, call: Call, sent: SentOddities) -> Outcome:
     """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
 
-    ``sent`` has the ``_oddities`` of the values in all calls so far.
+    ``sent`` has the oddities of the values in all calls so far.
     """
     if not isinstance(answer, Ok):
         if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
@@ -270,14 +262,14 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
     outcome = freeze_outcome(answer)
     if not answers_with(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
-    if _PLAIN.issuperset(map(type, outcome.values)):
+    if PLAIN.issuperset(map(type, outcome.values)):
         return outcome
     if isinstance(call, GenerateId) or not isinstance(call, StockCall):
         return outcome
     if (
         isinstance(call, CompareAndSet)
         and isinstance(outcome.values[0], bool)
-        and _BOOL not in sent
+        and Oddity.BOOL not in sent
     ):
         raise TypeError(
             f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
@@ -286,53 +278,21 @@ def _outcome_in(answer: object, call: Call, sent: Set[str]) -> Outcome:
     answers: tuple[Any, ...] = outcome.values
     # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
     values = tuple(
-        tuple(sorted(value, key=repr)) if type(value) is frozenset and _SET not in sent else value
+        tuple(sorted(value, key=repr))
+        if type(value) is frozenset and Oddity.SET not in sent
+        else value
         for value in answers
     )
-    for oddity, part in _oddities(values):
+    for oddity, part in oddities_in(values):
         # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
-        if oddity not in sent and oddity != _BOOL:
+        if oddity not in sent and oddity is not Oddity.BOOL:
             advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
-            raise TypeError(f"{answer!r} contains {oddity}, but no call has sent such{advice}")
+            raise TypeError(
+                f"{answer!r} contains {oddity.value}, but no call has sent such{advice}"
+            )
     return Ok(values)
 
 
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
     if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
         raise TypeError(f"Ok({outcome.values!r:.200}) is not a valid answer to {call}")
-
-
-def _is_plain(call: Call) -> bool:
-    """Return quickly, for the most common calls, that they have no ``_oddities``."""
-    return (
-        isinstance(call, Struct)
-        and _PLAIN.issuperset(map(type, astuple(call)[1:]))
-        and type(call.key) is str
-        and not call.key.isdecimal()
-    )
-
-
-def _oddities(values: Iterable[object]) -> Iterator[tuple[str, object]]:
-    """Yield (description, part) for the parts of values that stock workloads never send."""
-    for value in values:
-        match value:
-            case bool():
-                yield _BOOL, value
-            case int() | None:
-                pass
-            case tuple():
-                yield from _oddities(value)
-            case Call():
-                yield from _oddities(fields_of(value).values())
-            case frozenset():
-                yield _SET, value
-            case dict():
-                yield "a dict", value
-            case bytes():
-                yield "bytes", value
-            case str() if value.isdecimal():
-                yield "a number as text", value
-            case float() if value.is_integer():
-                yield "a whole float", value
-            case _:
-                pass

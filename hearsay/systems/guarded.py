@@ -26,6 +26,7 @@ from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, Damage, System
+from hearsay.systems.oddities import SentOddities
 from hearsay.systems.user_code import Job, UserLoop, UserThread, run_here, start_here
 from hearsay.workloads.shapes import Answers
 
@@ -68,7 +69,7 @@ class GuardedSystem:
         self.has_answered = False
         self._is_fault_wrong = False
         self.shapes: Answers = {}
-        self.oddities_sent: Final[set[str]] = set()
+        self.oddities_sent = SentOddities()
         self._first = FirstCalls()
         self._loop: UserLoop | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -273,13 +274,14 @@ class GuardedSystem:
         return await self._run(function, arguments, self.clients_host, thread)
 
     def starter(self, function: Callable[..., Any], thread: UserThread) -> Callable[[Job], None]:
-        """Return what starts a job of ``function``; if that is plain, it runs in ``thread``."""
+        """Return what starts the calls of a client; a plain ``function`` runs in ``thread``."""
         if self.system.never_blocks:
             return start_here
         assert self._loop is not None, "open comes first"
         if inspect.iscoroutinefunction(function):
             return self._loop.start
-        return partial(self._loop.start_in, thread)
+        thread.start()
+        return partial(self._loop.relay_to, thread)
 
     async def _run(
         self,
@@ -294,7 +296,11 @@ class GuardedSystem:
         ended: asyncio.Queue[object] = asyncio.Queue()
         job = Job(function, arguments, host, lambda answer, _: ended.put_nowait(answer))
         own = thread or UserThread()
-        self.starter(function, own)(job)
+        assert self._loop is not None, "open comes first"
+        if inspect.iscoroutinefunction(function):
+            self._loop.start(job)
+        else:
+            self._loop.start_in(own, job)
         try:
             answer = await ended.get()
         finally:

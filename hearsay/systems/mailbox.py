@@ -25,14 +25,12 @@ class Mailbox(Generic[*Item]):
         self._items: deque[tuple[*Item]] = deque()
         self._is_due = self._is_gathering = False
 
-    def post(self, *item: *Item) -> None:
+    def leave(self, *item: *Item) -> None:
+        """Add ``item``; the caller must see to a ``wake`` or a ``deliver``."""
         self._items.append(item)
-        if not self._is_due:
-            self._is_due = True
-            self._wake()
 
     def post_soon(self, *item: *Item) -> None:
-        """Do as ``post``, but let the caller's own loop end its round first: more may follow."""
+        """Add ``item``, and wake the loop once the caller's own loop has ended its round."""
         self._items.append(item)
         if not self._is_gathering:
             self._is_gathering = True
@@ -40,13 +38,16 @@ class Mailbox(Generic[*Item]):
 
     def _end_gathering(self) -> None:
         self._is_gathering = False
-        self._wake()
+        self.wake()
 
-    def _wake(self) -> None:
-        with suppress(RuntimeError):  # The run is over, and so is its event loop.
-            self._loop.call_soon_threadsafe(self._deliver, context=self._context)
+    def wake(self) -> None:
+        if not self._is_due:
+            self._is_due = True
+            with suppress(RuntimeError):  # The run is over, and so is its event loop.
+                self._loop.call_soon_threadsafe(self.deliver, context=self._context)
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
+        """Receive all items now; only the loop itself may call this."""
         self._is_due = False
         while self._items:
             self._receive(*self._items.popleft())

@@ -27,9 +27,10 @@ from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death, describe
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.ports import takes_datagrams
-from hearsay.systems.base import DeathWatch, all_of
+from hearsay.systems.base import DeathWatch, OperationClient, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
+from hearsay.systems.client_processes import ClientProcesses
 from hearsay.systems.events import EventWatch
 from hearsay.systems.faults.clocks import starting
 from hearsay.systems.faults.firewall import Firewall
@@ -86,6 +87,8 @@ class SystemRunner(Linked, Machines, Operator):
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
+        client_processes: int = 1,
+        concurrency: int = 1,
     ) -> None:
         """Make the network, without starting anything.
 
@@ -98,6 +101,8 @@ class SystemRunner(Linked, Machines, Operator):
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
+            client_processes: If it is above 1, the clients run in so many child processes.
+            concurrency: The number of clients, which these share.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -119,6 +124,11 @@ class SystemRunner(Linked, Machines, Operator):
             else Proxies(system, self.nodes, rng, self._first_processes)
         )
         self.guarded = GuardedSystem(system, *map(self._network.host, (HARNESS, CLIENTS)))
+        self._elsewhere = (
+            ClientProcesses(self.guarded, client_processes, concurrency)
+            if client_processes > 1
+            else None
+        )
         self._directory = directory
         self._roles = nodes_by_role(system)
         served = [node for role in system.client_roles for node in self._roles[role]]
@@ -156,12 +166,16 @@ class SystemRunner(Linked, Machines, Operator):
     async def __aenter__(self) -> Self:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
+            if self._elsewhere is not None:
+                await self._elsewhere.start()
             self.guarded.open()
             await all_of(map(self._describe, self.nodes))
             await self.start(*self.nodes)
             await all_of(self._await(node, self._unready, READY_MAX_S) for node in self.nodes)
             self._is_set_up = True
             await self.guarded.setup(self._direct)
+            if self._elsewhere is not None:
+                self._elsewhere.share_setup()
             await self._keep_setup()
             for files in self._files.values():
                 files.begin()
@@ -184,6 +198,8 @@ class SystemRunner(Linked, Machines, Operator):
         await asyncio.gather(*map(self._stop_starting, self.nodes), return_exceptions=True)
         left = itertools.chain.from_iterable(self._unfinished.values())
         await all_of(client.close() for connections in left for client in connections.values())
+        if self._elsewhere is not None:
+            await self._elsewhere.close()
         if self._is_set_up:
             await all_of(member.release() for member in self._members.values())
             await self._firewall.heal()
@@ -218,7 +234,7 @@ class SystemRunner(Linked, Machines, Operator):
         await self._firewall.heal()
         return await super().heal()
 
-    def client(self, process: ProcessId, contact: int) -> RoutedClient:
+    def client(self, process: ProcessId, contact: int) -> OperationClient:
         """Return a client that reaches the nodes through the network.
 
         By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
@@ -226,10 +242,14 @@ class SystemRunner(Linked, Machines, Operator):
         """
         nodes: dict[str, Node] = {node: self._seen(node, process) for node in self.nodes}
         serving = nodes if self.guarded.system.smart_clients else self._serving
-        choose = self._choice(contact)
-        return RoutedClient(
-            self.guarded, nodes, serving, lambda: self._instead(choose()), self._unfinished[contact]
-        )
+        choice = self._choice(contact)
+
+        def choose() -> str:
+            return self._instead(choice())
+
+        if self._elsewhere is not None:
+            return self._elsewhere.client(process, contact, nodes, serving, choose)
+        return RoutedClient(self.guarded, nodes, serving, choose, self._unfinished[contact])
 
     def _instead(self, node: str) -> str:
         """Return ``node``, or another if it stays down because its files are damaged."""

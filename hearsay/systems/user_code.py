@@ -13,7 +13,7 @@ import logging
 import queue
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence, Sized
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -24,6 +24,7 @@ from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.hosts.host import Host, follow_tasks, on, stay_on
 from hearsay.systems.mailbox import Mailbox
+from hearsay.systems.relay import Relay
 from hearsay.wall_clock import monotonic_ns, pause
 
 BLOCKED_MAX_S: Final = 5.0
@@ -65,7 +66,7 @@ class Job:
     task: asyncio.Task[None] | None = None
 
     def cancel(self) -> None:
-        """Cancel a coroutine; a plain function is called nevertheless.  Nobody waits for either."""
+        """Cancel a coroutine; a plain function may still be called.  Nobody waits for either."""
         self.is_cancelled = True
         if (task := self.task) is not None:
             with suppress(RuntimeError):  # Its event loop is closed.
@@ -92,20 +93,19 @@ def start_here(job: Job) -> None:
 
 
 class UserThread:
-    """A worker thread that runs blocking functions in order, such as a non-async client's calls.
-
-    The thread starts when the first function is submitted.
-    """
+    """A worker thread that runs blocking functions in order, such as a plain client's calls."""
 
     def __init__(self) -> None:
         self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._thread: threading.Thread | None = None
 
-    def submit(self, work: Callable[[], None]) -> None:
-        self._work.put(work)
+    def start(self) -> None:
         if self._thread is None:
             self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
             self._thread.start()
+
+    def submit(self, work: Callable[[], None]) -> None:
+        self._work.put(work)
 
     def close(self) -> None:
         """Let the thread end once its queued functions have run."""
@@ -131,6 +131,7 @@ class UserLoop:
         """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
         self._jobs = Mailbox(self._loop, self._begin)
         self._answers = Mailbox(asyncio.get_running_loop(), Job.end)
+        self._relay = Relay(self._answers.deliver)
         self._thread.start()
 
     def start(self, job: Job) -> None:
@@ -140,6 +141,11 @@ class UserLoop:
     def start_in(self, thread: UserThread, job: Job) -> None:
         """Do ``job`` in ``thread``; if its function returns an awaitable, await that here."""
         thread.submit(partial(self._call, job))
+        thread.start()
+
+    def relay_to(self, thread: UserThread, job: Job) -> None:
+        """Do as ``start_in`` for one of many calls; it is lost if ``thread`` closes first."""
+        self._relay.add(partial(thread.submit, partial(self._call_in_turn, job)))
 
     async def wait_until_blocked(self) -> str:
         """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
@@ -166,18 +172,26 @@ class UserLoop:
         await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
         return blocked_at(self._thread)
 
-    def _call(self, job: Job) -> None:
+    def _call_in_turn(self, job: Job) -> None:
+        self._relay.pass_on()
+        if not job.is_cancelled:  # The client may be closed by now.
+            self._call(job, self._relay.waiting)
+
+    def _call(self, job: Job, followers: Sized = ()) -> None:
         try:
             if job.host is not None:
                 stay_on(job.host)
             answer = job.function(*job.arguments)
         except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
             answer = raised_by(error, job.function)
-        if isinstance(answer, Awaitable):
+        if hasattr(type(answer), "__await__"):
             job.function, job.arguments = _awaited, (answer,)
-            self._jobs.post(job)
+            self._jobs.leave(job)
+            self._jobs.wake()
         else:
-            self._answers.post(job, answer, monotonic_ns())
+            self._answers.leave(job, answer, monotonic_ns())
+            if not followers:  # Else the last of the batch, or the relay, fetches all answers.
+                self._answers.wake()
 
     def _begin(self, job: Job) -> None:
         job.task = task = self._loop.create_task(self._await(job))
@@ -192,7 +206,8 @@ class UserLoop:
                 answer = await job.function(*job.arguments)
                 self._answers.post_soon(job, answer, monotonic_ns())
         except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
-            self._answers.post(job, raised_by(error, job.function), monotonic_ns())
+            self._answers.leave(job, raised_by(error, job.function), monotonic_ns())
+            self._answers.wake()
         finally:
             self._tasks.discard(task)
 

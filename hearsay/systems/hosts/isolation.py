@@ -71,7 +71,7 @@ def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Ans
 
 def _call(work: Callable[[Tell], Answer], hear: Tell) -> Answer:
     ours, theirs = Pipe()
-    _flush()
+    flush_output()
     with ours:
         with theirs:
             keeper = _fork(partial(_keep, os.getpid(), work, theirs), theirs)
@@ -130,7 +130,7 @@ def _fork(main: Callable[[], int], caller: Connection) -> int:
     try:
         code = main()
     except BaseException as error:  # noqa: BLE001  The caller raises it again.
-        caller.send((_ERROR, _portable(error)))
+        caller.send((_ERROR, portable(error)))
     finally:
         os._exit(code)
 
@@ -138,14 +138,14 @@ def _fork(main: Callable[[], int], caller: Connection) -> int:
 def _keep(parent: int, work: Callable[[Tell], object], caller: Connection) -> int:
     os.setsid()  # Or Ctrl-C would come twice: from the terminal, and from the caller.
     signal.set_wakeup_fd(-1)
-    _drop_connections(but=caller.fileno())
+    drop_connections(but=caller.fileno())
     _enter_namespaces()
     die_with_parent(parent)
     keeper = linux.pidfd_open(os.getpid())
     return _reap_until(_fork(partial(_be_first, keeper, work, caller), caller))
 
 
-def _drop_connections(*, but: int) -> None:
+def drop_connections(*, but: int) -> None:
     """Let go of the caller's sockets and pipes, which could not be closed while we hold them."""
     with Path(os.devnull).open("r+b") as nothing:
         for number in {int(path.name) for path in Path("/proc/self/fd").iterdir()} - {0, 1, 2, but}:
@@ -197,7 +197,7 @@ def _work(work: Callable[[Tell], object], caller: Connection) -> int:
     try:
         answer = work(lambda news: caller.send((_NEWS, news)))
     finally:
-        _flush()
+        flush_output()
     caller.send((_ANSWER, answer))
     return 0
 
@@ -211,13 +211,13 @@ def _obey(caller: Connection) -> NoReturn:
         os._exit(1)
 
 
-def _flush() -> None:
+def flush_output() -> None:
     for stream in (sys.stdout, sys.stderr):
         with suppress(OSError, ValueError, AttributeError):  # It is broken, closed or None.
             stream.flush()
 
 
-def _portable(error: BaseException) -> BaseException:
+def portable(error: BaseException) -> BaseException:
     """Return ``error`` in a form that can be sent; an unforeseen one notes its traceback."""
     try:
         ForkingPickler.dumps(error)

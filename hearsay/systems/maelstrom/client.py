@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import socket
 from itertools import count
 from typing import Any, Final, NoReturn
@@ -28,6 +29,8 @@ After error 0, 13 or any unlisted error, the request may still have taken effect
 """
 
 _NUMBERS: Final = count(1)
+_FIRST_PROCESS: Final = os.getpid()
+_CLIENTS_MAX: Final = 10**7
 
 
 class MaelstromError(Exception):
@@ -58,7 +61,9 @@ class MaelstromClient:
 
     def __init__(self, node: Node) -> None:
         """Connect to ``node``, which must have been started with ``MaelstromNetwork.command``."""
-        self._names = {"src": f"c{next(_NUMBERS)}", "dest": node.name}
+        # Clients in different processes must not have the same name.
+        number = (os.getpid() - _FIRST_PROCESS) % 2**22 * _CLIENTS_MAX + next(_NUMBERS)
+        self._names = {"src": f"c{number}", "dest": node.name}
         self._sent = 0
         self._connection = socket.create_connection((node.host, node.port()))
         self._answers = self._connection.makefile("rb")

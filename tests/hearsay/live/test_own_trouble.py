@@ -21,7 +21,7 @@ from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live import run as live
-from hearsay.live.loop_errors import LoopErrors
+from hearsay.loop_errors import LoopErrors
 from hearsay.nemesis.proxy.connection import Connection
 from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.processes import tree

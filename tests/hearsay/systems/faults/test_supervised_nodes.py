@@ -11,7 +11,7 @@ import pytest
 
 from hearsay import Add, Ok, Read
 from hearsay.histories.op import ProcessId
-from hearsay.live.loop_errors import LoopErrors
+from hearsay.loop_errors import LoopErrors
 from hearsay.nemesis.fault import CrashAt, FailSync, Fault, FillDisk, ReadOnlyDisk
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All

@@ -47,13 +47,18 @@ class LoopErrors:
             self._limit = None
 
     def _handle(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        error = context.get("exception")
-        if error is None or _packages_in(error) <= _LIBRARIES:
+        if (error := trouble_in(context)) is None:
             loop.default_exception_handler(context)
         elif self._first is None:
             self._first = error
             if self._limit is not None:
                 self._limit.reschedule(0)
+
+
+def trouble_in(context: dict[str, Any]) -> BaseException | None:
+    """Return the error that a loop's exception handler is told of, if it must end the run."""
+    error: BaseException | None = context.get("exception")
+    return None if error is None or _packages_in(error) <= _LIBRARIES else error
 
 
 def _packages_in(error: BaseException) -> set[str]:
