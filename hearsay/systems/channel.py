@@ -83,7 +83,7 @@ def _class_at(address: int, name: str) -> type:
     )
 
 
-def _subclasses(kind: type) -> Iterator[type]:
+def _subclasses(kind: type[Call]) -> Iterator[type[Call]]:
     for child in kind.__subclasses__():
         yield child
         yield from _subclasses(child)

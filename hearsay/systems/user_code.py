@@ -72,6 +72,11 @@ class Job:
             with suppress(RuntimeError):  # Its event loop is closed.
                 task.get_loop().call_soon_threadsafe(task.cancel)
 
+    def drop(self) -> None:
+        """Close the coroutine that a plain function returned too late, or Python warns of it."""
+        if self.function is _awaited and inspect.iscoroutine(late := self.arguments[0]):
+            late.close()
+
     def end(self, answer: object, at_ns: int) -> None:
         self.task = None
         if not self.is_cancelled:
@@ -186,25 +191,30 @@ class UserLoop:
             answer = raised_by(error, job.function)
         if hasattr(type(answer), "__await__"):
             job.function, job.arguments = _awaited, (answer,)
-            self._jobs.leave(job)
-            self._jobs.wake()
+            if job.is_cancelled:
+                job.drop()
+            else:
+                self._jobs.leave(job)
+                self._jobs.wake()
         else:
             self._answers.leave(job, answer, monotonic_ns())
             if not followers:  # Else the last of the batch, or the relay, fetches all answers.
                 self._answers.wake()
 
     def _begin(self, job: Job) -> None:
-        job.task = task = self._loop.create_task(self._await(job))
-        self._tasks.add(task)
+        self._loop.create_task(self._await(job))
 
     async def _await(self, job: Job) -> None:
-        task = job.task
+        job.task = task = asyncio.current_task(self._loop)
+        self._tasks.add(task)
         try:
+            if job.is_cancelled:
+                job.drop()
+                return
             if job.host is not None:
                 stay_on(job.host)
-            if not job.is_cancelled:
-                answer = await job.function(*job.arguments)
-                self._answers.post_soon(job, answer, monotonic_ns())
+            answer = await job.function(*job.arguments)
+            self._answers.post_soon(job, answer, monotonic_ns())
         except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
             self._answers.leave(job, raised_by(error, job.function), monotonic_ns())
             self._answers.wake()

@@ -7,6 +7,7 @@ import random
 import re
 import socket
 import sys
+import threading
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -217,6 +218,23 @@ def test_mistake_in_a_generator_is_blamed_on_its_line(
     context = Context(Nanos(0), (ProcessId(0),), 1)
     with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
         user_generator.generator_of(own(**members), random.Random(1)).next(context)
+
+
+def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
+    threads: set[threading.Thread] = set()
+
+    def calls(*_: object) -> Iterable[Any]:
+        while True:
+            threads.add(threading.current_thread())
+            yield Read("x")
+
+    generator = user_generator.generator_of(own(calls=calls), random.Random(1))
+    for _ in range(3):
+        generator = generator.next(Context(Nanos(0), (ProcessId(0),), 1))[1]
+    (thread,) = threads
+    del generator
+    thread.join(60)
+    assert not thread.is_alive()
 
 
 def one_read(answer: int | None) -> History:

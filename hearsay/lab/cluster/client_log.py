@@ -45,10 +45,15 @@ class ClientLog:
     Writes are buffered, so the last lines are lost if the process dies.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, buffering: int = -1) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
-        self._file = path.open("wb")
+        self._path = path
+        self._file = path.open("ab", buffering)
         self._is_open = True
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Let a process of the clients append too; nobody closes its copy, so it has no buffer."""
+        return ClientLog, (self._path, 0)
 
     def record_attempt(self, message: Message, sent: int, now: int, came: Message | str) -> None:
         """Record a request and its result: ``came`` holds the reply, or why none arrived."""

@@ -14,7 +14,7 @@ from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Write
-from hearsay.histories.cluster.event import FaultBegan, Note, Settled, Wait
+from hearsay.histories.cluster.event import FaultBegan, Invoked, Note, Opened, Settled, Wait
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
 from hearsay.histories.op import Nanos, ProcessId
@@ -141,6 +141,23 @@ async def test_an_exception_of_our_own_client_ends_the_run(tmp_path: Path) -> No
 async def test_a_client_that_never_answers_leaves_its_call_indeterminate(tmp_path: Path) -> None:
     _, history = await campaign(tmp_path / "j", [Write("k", 1)], asyncio.CancelledError)
     assert isinstance(history.ops[0].outcome, Indeterminate)
+
+
+async def test_an_invocation_is_in_the_file_before_it_is_sent_and_times_never_go_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sent: list[bool] = []
+
+    def send(_: Client, call: Call, done: Done) -> None:
+        events = read_journal(tmp_path / "j").events
+        sent.append(any(isinstance(event, Invoked) and event.call == call for event in events))
+        done(Ok(), 0)  # Long ago: the journal's times must not go back for it.
+
+    monkeypatch.setattr(Client, "send", send)
+    journal, _ = await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], None)
+    times = [event.time for event in journal.events if not isinstance(event, Opened)]
+    assert set(sent) == {True}
+    assert times == sorted(times)
 
 
 async def test_every_client_that_is_opened_is_closed(tmp_path: Path) -> None:

@@ -206,6 +206,24 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
         assert system.wrong is None
 
 
+@pytest.mark.parametrize("blocked", [{0}, {3}, {7}, {1, 2, 3, 4, 5, 6, 7}])
+async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: set[int]) -> None:
+    release = threading.Event()
+    async with guarded(Plain(release)) as system, asyncio.timeout(60):
+        clients = [GuardedClient(system, NODE) for _ in range(8)]
+        await asyncio.gather(*(client.call(Read("x")) for client in clients))
+        calls = [
+            asyncio.create_task(client.call(Write("x", 1) if n in blocked else Read("x")))
+            for n, client in enumerate(clients)
+        ]
+        for n in set(range(8)) - blocked:
+            assert await calls[n] == Ok((True,))
+        assert not any(calls[n].done() for n in blocked)
+        release.set()
+        await asyncio.gather(*calls)
+        await asyncio.gather(*(client.close() for client in clients))
+
+
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
