@@ -18,7 +18,8 @@ import time
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
+from functools import partial
+from itertools import chain, product
 from pathlib import Path
 from textwrap import shorten
 from typing import Any, Final
@@ -30,10 +31,10 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.check import TransactionJudgement, check, judge
+from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.garbage_collection import suspend_collection
-from hearsay.histories.call import Append, Ok, Read, Txn
+from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
@@ -51,6 +52,9 @@ BLIND_MODELS: Final = (
     *("serializable", "snapshot-isolation"),
     *("causal-cerone", "read-atomic", "read-committed"),
 )
+SKEWED_TXNS: Final = 2_000
+SKEWED_KEYS: Final = 10_000
+SKEWED_STEPS: Final = 15
 
 
 _COLUMNS: Final = ("what", "CPU s", "per second", "result")
@@ -133,6 +137,43 @@ def blind(txns: int, keys: int, seed: int = 1) -> TxnColumns:
     )
 
 
+def skewed(txns: int, skew: float, reads: float, seed: int = 1) -> History:
+    """Make a serializable history of registers that tells only the order within each process.
+
+    Key number k is used in proportion to ``k ** -skew`` (Zipf's law), and ``reads`` is the share of
+    steps that read. The times are made up, as in the histories that PolySI was measured on.
+    """
+    rng = random.Random(seed)
+    keys = [str(number) for number in range(SKEWED_KEYS)]
+    weights = np.cumsum(np.arange(1.0, SKEWED_KEYS + 1) ** -skew).tolist()
+    speeds = [rng.uniform(1, 2) for _ in range(CONCURRENCY)]
+    held: dict[str, int] = {}
+    made: list[list[tuple[Txn, Ok]]] = [[] for _ in speeds]
+    for session in rng.choices(made, speeds, k=txns):
+        micro: list[Read | Write] = []
+        answers = []
+        for key in rng.choices(keys, cum_weights=weights, k=SKEWED_STEPS):
+            if rng.random() < reads:
+                micro.append(Read(key))
+                answers.append(held.get(key))
+            else:
+                held[key] = held.get(key, 0) + 1
+                micro.append(Write(key, held[key]))
+        session.append((Txn("", tuple(micro)), Ok(tuple(answers))))
+    turns = sorted((turn, at) for at, session in enumerate(made) for turn in range(len(session)))
+    return History.of(
+        Op(
+            index=index,
+            process=ProcessId(process),
+            call=made[process][turn][0],
+            outcome=made[process][turn][1],
+            invoked=Nanos(2 * turn),
+            completed=Nanos(2 * turn + 1),
+        )
+        for index, (turn, process) in enumerate(turns)
+    )
+
+
 def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
     offset: NDArray[Any],
     f: NDArray[Any],
@@ -181,6 +222,7 @@ def _by_invocation(columns: TxnColumns) -> TxnColumns:
         invoked=columns.invoked[order],
         completed=columns.completed[order],
         process=columns.process[order],
+        session=columns.session[order],
         offset=_ends(np.diff(columns.offset)[order]),
         f=columns.f[micro],
         key=columns.key[micro],
@@ -293,6 +335,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     judge(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:
         judge(blind(10_000, 1_000), "wr", [model], Budget())
+    judge(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())
     sizes = [size for size in (10_000, 100_000, 1_000_000) if size < largest] + [largest]
     for size in sizes:
         columns = synthetic(size)
@@ -311,6 +354,11 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         columns = blind(size, size // 10)
         for model in BLIND_MODELS[0 if size <= 100_000 else 2 :]:
             yield _timed(f"blind writes, {model}", size, lambda c=columns, m=model: _decided(c, m))  # type: ignore[misc]
+    for skew, reads in product((0.0, 0.5, 1.0), (0.1, 0.5, 0.9)):
+        columns = columns_of(skewed(SKEWED_TXNS, skew, reads), "wr")
+        for model in BLIND_MODELS[:2]:
+            what = f"skew {skew}, {reads:.0%} reads, {model}"
+            yield _timed(what, SKEWED_TXNS, partial(_decided, columns, model))
     part = stale(synthetic(20_000), 8_000, range(10_000))
     yield _timed("8,000 stale reads", 20_000, lambda: _judged(part))
 

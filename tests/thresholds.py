@@ -37,7 +37,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.engine.COMPILED_FROM": (0, _NEVER),
     "checker.transactions.polygraph.knowledge.BLOCK_BYTES": (1, _NEVER),
     "checker.transactions.polygraph.refuter.TXNS_MAX": (0, _NEVER),
-    "checker.transactions.polygraph.solve._EXECUTED_FROM": (0, _NEVER),
+    "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
     "checker.transactions.polygraph.visibility.CHAINED_FROM": (0, _NEVER),
     "histories.formats.documents.LONG": (0, _NEVER),
     "histories.formats.logs._BATCH": (1, _NEVER),

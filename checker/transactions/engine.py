@@ -9,8 +9,8 @@ from typing import Any, Final
 from hearsay.checker.transactions import kernels
 from hearsay.checker.transactions.cycles import graph_kernels
 from hearsay.checker.transactions.inference import list_kernels, register_kernels
-from hearsay.checker.transactions.polygraph import execution_kernels, visibility_kernels
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
+from hearsay.checker.transactions.polygraph import timeline_kernels, visibility_kernels
 
 COMPILED_FROM: Final = 200_000
 """Kernels are run compiled if they will visit at least this many array elements.
@@ -22,7 +22,7 @@ _KERNELS: Final = {
     name: function
     for module in (
         *(kernels, list_kernels, register_kernels, graph_kernels),
-        *(polygraph_kernels, execution_kernels, visibility_kernels),
+        *(polygraph_kernels, timeline_kernels, visibility_kernels),
     )
     for name, function in vars(module).items()
     if isinstance(function, FunctionType) and function.__module__ == module.__name__

@@ -84,7 +84,6 @@ def close(
 def prune(
     first: Array,
     second: Array,
-    pairs: int,
     writer: Array,
     reader_from: Array,
     reader: Array,
@@ -94,19 +93,18 @@ def prune(
     reach: Array,
     src: Array,
     dst: Array,
-    edges: int,
 ) -> tuple[int, int, int]:
     """Try to decide which of two versions of a key, ``first[p]`` or ``second[p]``, is the older.
 
     If one order would close a cycle, the other one holds. The writer and the readers of the older
-    version then each get an edge to the writer of the newer one. New edges are appended to ``src``
+    version then each get an edge to the writer of the newer one. New edges are written to ``src``
     and ``dst``; if they do not fit, the pair stays undecided.
 
-    Return how many pairs stay undecided (they are moved to the front), the new number of edges, and
-    the index of a pair for which neither order is possible, or -1.
+    Return how many pairs stay undecided (they are moved to the front), the number of new edges, and
+    for how many pairs neither order is possible.
     """
-    kept = 0
-    for p in range(pairs):
+    kept = edges = hopeless = 0
+    for p in range(len(first)):
         impossible = 0
         room = 2
         for turn in range(2):
@@ -125,7 +123,8 @@ def prune(
                     impossible |= 1 << turn
                     break
         if impossible == 3:
-            return kept, edges, p
+            hopeless += 1
+            continue
         if impossible == 0 or edges + room > len(src):
             first[kept], second[kept] = first[p], second[p]
             kept += 1
@@ -144,7 +143,7 @@ def prune(
             if not reach[x, y >> 6] & bit[y & 63]:
                 src[edges], dst[edges] = x, y
                 edges += 1
-    return kept, edges, -1
+    return kept, edges, hopeless
 
 
 def complete(order: Array) -> bool:

@@ -19,8 +19,8 @@ from numpy.typing import NDArray
 
 from hearsay.checker.transactions.cycles.graph import adjacency
 from hearsay.checker.transactions.inference.base import Inferred, made_dense, stable_order
+from hearsay.checker.transactions.polygraph.deduction import BIT, sorted_forward
 from hearsay.checker.transactions.polygraph.problem import Accesses
-from hearsay.checker.transactions.polygraph.solve import BIT, sorted_forward
 from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 

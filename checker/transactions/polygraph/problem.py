@@ -65,6 +65,7 @@ class Polygraph:
         src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
         priority: The position of each node's transaction when sorted by end time, from 1. Auxiliary
             nodes and the initial state have 0.
+        process: The process of each transaction, without the extra one.
     """
 
     accesses: Accesses
@@ -75,6 +76,7 @@ class Polygraph:
     src: Int32s
     dst: Int32s
     priority: Int64s
+    process: Int64s
 
 
 def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
@@ -195,6 +197,7 @@ def polygraph_of(
         src=np.append(src, np.full(graph.txns, beginning, dtype=np.int32)),
         dst=np.append(dst, txns),
         priority=priority,
+        process=columns.process,
     )
     kind = np.append(graph.kind[counts], np.full(graph.txns, WR, dtype=np.uint8))
     return _split(known, kind) if is_snapshot else known

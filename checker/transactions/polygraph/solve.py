@@ -1,33 +1,33 @@
-"""Search for an order of transactions that explains all reads, backtracking over write orders."""
+"""Search for an order of transactions that explains all reads, learning from each conflict.
+
+The search keeps a tentative order (``Timeline``), and replays it until two writes of a key clash.
+It guesses which of them came first, and moves transactions to suit. If a guess closes a cycle, it
+learns that the guesses on this cycle exclude each other (``Clauses``). So only those pairs of
+writes are ever guessed that the tentative order gets wrong.
+"""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
-from typing import Any, Final, NamedTuple
+from math import inf
+from typing import Final
 
 import numpy as np
-from numpy.typing import NDArray
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency
+from hearsay.checker.transactions.cycles.graph import adjacency
 from hearsay.checker.transactions.engine import engine
-from hearsay.checker.transactions.polygraph.execution import executes
+from hearsay.checker.transactions.polygraph.clauses import Clauses
+from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce, sorted_forward
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.checker.transactions.polygraph.timeline import Timeline
+from hearsay.histories.columns import Int64s
 
-BIT: Final = 1 << np.arange(64, dtype=np.uint64)
-Words = NDArray[np.uint64]
-
-_PAIR_BYTES: Final = 40
-"""The bytes of memory that the search needs for each pair of writes to one key."""
-_EXECUTED_FROM: Final = 1_000
-"""The graph size above which ``solve`` first tries to replay the transactions one after another.
-
-The size counts a node per transaction, or two (start and commit) under snapshot isolation. For a
-smaller graph it is faster to deduce the order of writes right away.
-"""
-_ROOM: Final = 1024
-"""The buffer for deduced edges holds one per undecided pair of writes, plus this many."""
+_CONFLICTS_PER_TXN: Final = 0.25
+"""After this many conflicts for each transaction, the times at which they ended are a bad guide."""
+_LITERAL_BYTES: Final = 200
+"""Roughly the memory that a literal takes, by itself or in a clause."""
 
 
 class Solution(Enum):
@@ -43,153 +43,120 @@ class Solution(Enum):
 def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """Decide whether the transactions can be ordered.
 
-    If there are many transactions, first try to execute them in the order in which they ended. If
-    that fails, or if there are few, deduce the order of pairs of writes: if "A before B" would
-    close a cycle, B comes before A. Then search the orders of the remaining pairs by backtracking.
+    The search starts from the order in which they ended. If it meets many conflicts, it starts anew
+    from what ``deduce`` finds, provided that there is enough memory for that.
 
-    Cost: O(n log n) if execution succeeds; otherwise O(n^2) bits of memory for n transactions.
+    Cost: O(n log n) if transactions took effect roughly as they ended; otherwise O(n^2) bits of
+    memory for n transactions, and at worst exponential time: the problem is NP-complete.
     """
-    search = _Search(polygraph, budget)
-    is_large = polygraph.moments > _EXECUTED_FROM
-    return Solution.ORDER if is_large and search.executes() else search.run()
+    polygraph = _prepared(polygraph)
+    may_deduce = bytes_to_deduce(polygraph) <= budget.bytes_max
+    patience = _CONFLICTS_PER_TXN * polygraph.accesses.txns if may_deduce else inf
+    if (solution := _search(polygraph, budget, patience)) is not Solution.OPEN:
+        return solution
+    deduced = deduce(polygraph, budget.deadline)
+    return Solution.NO_ORDER if deduced is None else _search(deduced, budget, inf)
 
 
-class _Choice(NamedTuple):
-    """A backtracking point: the state of the search before it guessed the order of two writes.
+def explains(polygraph: Polygraph, place: Int64s) -> bool:
+    """Return whether the order that puts each node u at ``place[u]`` explains all reads."""
+    accesses = polygraph.accesses
+    begins, commits = place[polygraph.begin], place[polygraph.commit]
+    writes = np.flatnonzero(~accesses.placed)
+    writes = writes[np.lexsort((commits[accesses.writer[writes]], accesses.key[writes]))]
+    same = np.diff(accesses.key[writes]) == 0
+    older, replacer = writes[:-1][same], accesses.writer[writes[1:][same]]
+    replaced_at = np.full(len(accesses.key), polygraph.nodes)
+    replaced_at[older] = commits[replacer]
+    return bool(
+        (place[polygraph.src] < place[polygraph.dst]).all()
+        and (commits[accesses.writer[older]] < begins[replacer]).all()
+        and (begins[accesses.reader] <= np.repeat(replaced_at, np.diff(accesses.reader_from))).all()
+    )
 
-    ``edges`` is the number of edges at that point. ``first`` and ``second`` hold the undecided
-    pairs of writes; the guess concerns pair 0.
-    """
 
-    edges: int
-    first: Int32s
-    second: Int32s
+def _prepared(polygraph: Polygraph) -> Polygraph:
+    """Drop the auxiliary nodes that lie on no path, and put each write before its readers."""
+    accesses, nodes = polygraph.accesses, polygraph.nodes
+    read = np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_from))
+    unplaced = ~accesses.placed[read]
+    src = np.append(polygraph.src, polygraph.commit[accesses.writer[read[unplaced]]])
+    dst = np.append(polygraph.dst, polygraph.begin[accesses.reader[unplaced]])
+    kept = (np.bincount(src, minlength=nodes) > 0) & (np.bincount(dst, minlength=nodes) > 0)
+    kept[: polygraph.moments] = True
+    number = np.cumsum(kept, dtype=np.int32) - 1
+    edges = kept[src] & kept[dst]
+    return replace(
+        polygraph,
+        nodes=int(np.count_nonzero(kept)),
+        src=number[src[edges]],
+        dst=number[dst[edges]],
+        priority=polygraph.priority[kept],
+    )
 
 
-class _Search:
-    """The state of a search: the known and guessed edges, and the undecided pairs of writes."""
-
-    def __init__(self, polygraph: Polygraph, budget: Budget) -> None:
-        self._polygraph = polygraph
-        self._budget = budget
-        self._run = engine(16 * (polygraph.nodes + len(polygraph.src)))
-        self._edges = len(polygraph.src)
-        self._src, self._dst = polygraph.src, polygraph.dst
-        self._first = self._second = np.empty(0, dtype=np.int32)
-
-    def executes(self) -> bool:
-        """Return whether a greedy replay finds an order of transactions that explains all reads."""
-        src, dst = self._src[: self._edges], self._dst[: self._edges]
-        return executes(self._polygraph, src, dst, self._budget, self._run)
-
-    def run(self) -> Solution:
-        """Search for an order of transactions that explains all reads.
-
-        The search guesses which of two writes came first, and backtracks if that leads to a cycle.
-        """
-        accesses, nodes = self._polygraph.accesses, self._polygraph.nodes
-        bits = nodes * self._polygraph.moments
-        unplaced = np.flatnonzero(~accesses.placed)
-        writes = np.bincount(accesses.key[unplaced])
-        pairs = int(np.sum(writes * (writes - 1))) // 2
-        if pairs * _PAIR_BYTES + bits // 8 > self._budget.bytes_max:
+def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Solution:
+    """Search for an order; the answer is ``OPEN`` after ``conflicts_max`` conflicts."""
+    nodes = polygraph.nodes
+    run = engine(16 * (nodes + len(polygraph.src)))
+    sequence = sorted_forward(nodes, adjacency(nodes, polygraph.src, run), polygraph.dst, run)
+    if sequence is None:
+        return Solution.NO_ORDER
+    timeline, clauses = Timeline(polygraph, sequence, run), Clauses()
+    guesses = _Guesses(polygraph, timeline, clauses)
+    while not budget.deadline():
+        if clauses.conflicts >= conflicts_max:
+            return Solution.OPEN
+        if clauses.size * _LITERAL_BYTES > budget.bytes_max:
             return Solution.TOO_LARGE
-        self._first, self._second = _pairs(accesses.key, unplaced)
-        self._run = engine(8 * len(self._first) + len(self._src) * self._polygraph.moments // 64)
-        choices: list[_Choice] = []
-        while not self._budget.deadline():
-            if self._prune():
-                if not len(self._first) or self.executes():
-                    return Solution.ORDER
-                choices.append(_Choice(self._edges, self._first.copy(), self._second.copy()))
-                self._choose(int(self._first[0]), int(self._second[0]))
-            elif choices:
-                self._edges, self._first, self._second = choices.pop()
-                self._choose(int(self._second[0]), int(self._first[0]))
-            else:
+        if conflict := clauses.propagate(guesses.impose):
+            if not clauses.learn(conflict):
                 return Solution.NO_ORDER
-        return Solution.TOO_LONG
-
-    def _choose(self, a: int, b: int) -> None:
-        """Assume that version ``a`` was written before ``b``; ``_prune`` finds the consequences."""
-        graph, writer = self._polygraph, self._polygraph.accesses.writer
-        self._reserve(1)
-        self._src[self._edges] = graph.commit[writer[a]]
-        self._dst[self._edges] = graph.begin[writer[b]]
-        self._edges += 1
-
-    def _prune(self) -> bool:
-        """Order each pair of writes that has only one possible order; repeat while edges are added.
-
-        Return False if the edges form a cycle, or if for some pair neither order is possible.
-        """
-        graph, accesses = self._polygraph, self._polygraph.accesses
-        while True:
-            reach = self._closed()
-            if reach is None:
-                return False
-            before = self._edges
-            self._reserve(len(self._first) + _ROOM)
-            pairs, self._edges, conflict = self._run.prune(
-                self._first,
-                self._second,
-                len(self._first),
-                accesses.writer,
-                accesses.reader_from,
-                accesses.reader,
-                graph.begin,
-                graph.commit,
-                BIT,
-                reach,
-                self._src,
-                self._dst,
-                self._edges,
-            )
-            if conflict >= 0:
-                return False
-            self._first, self._second = self._first[:pairs], self._second[:pairs]
-            if self._edges == before:
-                return True
-
-    def _closed(self) -> Words | None:
-        """Return which graph nodes can reach which, or None if the edges so far form a cycle.
-
-        Bit v of row u is set if a path leads from u to v.
-        """
-        nodes = self._polygraph.nodes
-        src, dst = self._src[: self._edges], self._dst[: self._edges]
-        out = adjacency(nodes, src, self._run)
-        sequence = sorted_forward(nodes, out, dst, self._run)
-        if sequence is None:
-            return None
-        reach = np.zeros((nodes, (self._polygraph.moments + 63) // 64), dtype=np.uint64)
-        self._run.close(out.start, out.order, dst, sequence, 0, BIT, reach)
-        return reach
-
-    def _reserve(self, more: int) -> None:
-        """Make room for ``more`` edges."""
-        if self._edges + more > len(self._src):
-            room = np.empty(self._edges + 2 * more, dtype=np.int32)
-            self._src = np.concatenate([self._src[: self._edges], room])
-            self._dst = np.concatenate([self._dst[: self._edges], room])
+            timeline.retract(clauses.holds)
+        elif clash := timeline.first_clash():
+            clauses.guess(guesses.gentler(*clash))
+        else:
+            assert explains(polygraph, timeline.place), "the order that was found is wrong"
+            return Solution.ORDER
+    return Solution.TOO_LONG
 
 
-def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s | None:
-    """Return the nodes in topological order, or None if there is a cycle."""
-    degree, sequence = (np.zeros(nodes, dtype=np.int64) for _ in range(2))
-    placed = run.sort(out.start, out.order, dst, degree, sequence)
-    return sequence if placed == nodes else None
+class _Guesses:
+    """The literals that say "write a came before write b", and the edges that each stands for."""
 
+    def __init__(self, polygraph: Polygraph, timeline: Timeline, clauses: Clauses) -> None:
+        self._polygraph = polygraph
+        self._timeline = timeline
+        self._clauses = clauses
+        self._literals: dict[tuple[int, int], int] = {}
+        self._edges: list[list[tuple[int, int]]] = []
 
-def _pairs(key: Int32s, entries: Int64s) -> tuple[Int32s, Int32s]:
-    """Return all pairs of writes to the same key, as two parallel arrays.
+    def gentler(self, one: int, other: int) -> int:
+        """Return the literal for that order of two writes which is closer to the timeline."""
+        if (one, other) not in self._literals:
+            literal = self._clauses.new_literal()
+            self._literals[one, other], self._literals[other, one] = literal, literal ^ 1
+            self._edges += [self._before(one, other), self._before(other, one)]
+        literal, place = self._literals[one, other], self._timeline.place.item
+        return min(
+            (literal, literal ^ 1),
+            key=lambda each: max(place(src) - place(dst) for src, dst in self._edges[each]),
+        )
 
-    ``entries`` lists the writes to consider, and ``key[entries]`` must be ascending. If the writes
-    4, 5 and 6 share a key, the result is ``[4, 4, 5], [5, 6, 6]``.
-    """
-    place = np.arange(len(entries))
-    later = np.searchsorted(key[entries], key[entries], side="right") - place - 1
-    first = np.repeat(place, later)
-    begins: Any = np.cumsum(later) - later
-    second = np.arange(len(first)) - np.repeat(begins, later) + first + 1
-    return entries[first].astype(np.int32), entries[second].astype(np.int32)
+    def impose(self, literal: int) -> list[int]:
+        """Add a literal's edges to the timeline; return the literals on a cycle, or else ``[]``."""
+        for src, dst in self._edges[literal]:
+            if cycle := self._timeline.add(src, dst, literal):
+                return cycle
+        return []
+
+    def _before(self, older: int, newer: int) -> list[tuple[int, int]]:
+        """Return the edges that put the writer and the readers of one write before another."""
+        accesses = self._polygraph.accesses
+        begin, commit = self._polygraph.begin.item, self._polygraph.commit.item
+        readers = accesses.reader[accesses.reader_from[older] : accesses.reader_from[older + 1]]
+        replacer = accesses.writer.item(newer)
+        return [
+            (commit(accesses.writer.item(older)), begin(replacer)),
+            *((begin(each), commit(replacer)) for each in readers.tolist() if each != replacer),
+        ]

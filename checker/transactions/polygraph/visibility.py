@@ -24,6 +24,7 @@ from hearsay.checker.transactions.cycles.graph import Graph, adjacency
 from hearsay.checker.transactions.engine import engine
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, WR
+from hearsay.checker.transactions.polygraph.deduction import sorted_forward
 from hearsay.checker.transactions.polygraph.knowledge import (
     Bits,
     Clocks,
@@ -32,7 +33,7 @@ from hearsay.checker.transactions.polygraph.knowledge import (
     overwritten_at_once,
 )
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.checker.transactions.polygraph.solve import Solution, sorted_forward
+from hearsay.checker.transactions.polygraph.solve import Solution
 
 CHAINED_FROM: Final = 32
 """Vector clocks are used if the clients ran at least this many transactions each, on average.

@@ -30,7 +30,8 @@ State: TypeAlias = dict[str, Value]
 class Shape:
     """The kind of transactions that clients make.
 
-    ``unknown`` is the share of transactions whose answer is lost.
+    ``unknown`` is the share of transactions whose answer is lost. If ``skewed`` is true, keys with
+    low numbers are used far more often than the others.
     """
 
     txns: int
@@ -40,6 +41,7 @@ class Shape:
     lists: bool = True
     unknown: float = 0.0
     read_back: bool = False
+    skewed: bool = False
 
 
 @dataclass(slots=True)
@@ -222,7 +224,8 @@ def _attempts(rng: random.Random, shape: Shape) -> list[Attempt]:
         process = rng.randrange(shape.processes)
         micro: list[Micro] = []
         for _ in range(rng.randint(1, shape.micro_max)):
-            key = f"k{rng.randrange(shape.keys)}"
+            number = rng.randrange(shape.keys)
+            key = f"k{rng.randint(0, number) if shape.skewed else number}"
             if rng.random() < 0.5:
                 micro.append(Read(key))
             else:

@@ -120,12 +120,9 @@ def test_a_search_without_time_is_inconclusive() -> None:
 
 
 def test_a_search_that_needs_too_much_memory_is_inconclusive() -> None:
-    writes = "".join(f"{number + 4}: write z {number} [0, 90]\n" for number in range(100))
-    text = f"{STALE}\n{writes}"
     models = ["strict-serializable"]
-    assert isinstance(check(parse_history(text), workload="wr", models=models), Invalid)
-    budget = Budget(bytes_max=100_000)
-    verdict = check(parse_history(text), workload="wr", models=models, budget=budget)
+    assert isinstance(check(parse_history(STALE), workload="wr", models=models), Invalid)
+    verdict = check(parse_history(STALE), workload="wr", models=models, budget=Budget(bytes_max=1))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.MEMORY_LIMIT
 

@@ -1,0 +1,50 @@
+"""A search that learns clauses agrees with trying every assignment, and repeats no conflict."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from itertools import product
+
+from hearsay.checker.transactions.polygraph.clauses import Clauses
+
+STATEMENTS = 9
+
+
+def is_solved(forbidden: list[set[int]]) -> bool:
+    """Return whether the search finds literals that include none of the ``forbidden`` sets."""
+    clauses = Clauses()
+    literals = [clauses.new_literal() for _ in range(STATEMENTS)]
+    told: list[int] = []
+    assignments: list[set[int]] = []
+
+    def impose(literal: int) -> list[int]:
+        told.append(literal)
+        return next((sorted(each) for each in forbidden if each <= set(told)), [])
+
+    while True:
+        if conflict := clauses.propagate(impose):
+            assert set(told) not in assignments
+            assignments.append(set(told))
+            if not clauses.learn(conflict):
+                return False
+            told[:] = [each for each in told if clauses.holds[each]]
+        elif free := [each for each in literals if not any(clauses.holds[each : each + 2])]:
+            clauses.guess(free[0])
+        else:
+            assert len(told) == STATEMENTS
+            return True
+
+
+def test_learning_finds_a_solution_exactly_if_there_is_one(depth: int) -> None:
+    assignments = list(map(set, product(*((2 * n, 2 * n + 1) for n in range(STATEMENTS)))))
+    answers: Counter[bool] = Counter()
+    for seed in range(60 * depth):
+        rng = random.Random(seed)
+        forbidden = [
+            {2 * n + rng.randrange(2) for n in rng.sample(range(STATEMENTS), 3)} for _ in range(44)
+        ]
+        expected = any(not any(map(each.issuperset, forbidden)) for each in assignments)
+        assert is_solved(forbidden) == expected, seed
+        answers[expected] += 1
+    assert min(answers[True], answers[False]) > 10 * depth
