@@ -1,7 +1,7 @@
 """Every job of the project by name: ``nox -l`` lists them, and CI calls them.
 
 Sessions run in the environment that nox itself is installed in (``./setup`` made it), so that a job
-needs no second installation.
+needs no second installation. Each adds the tools that it needs.
 """
 
 from __future__ import annotations
@@ -62,20 +62,25 @@ TYPED = ("hearsay", "benchmarks", "examples")
 @nox.session
 def tests(session: nox.Session) -> None:
     """Run the tests that every change must pass; arguments go to pytest."""
-    _install(session, *TEST_PACKAGES)
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES)
     session.run(*PYTEST, *WAITING, *session.posargs)
 
 
 @nox.session
 def quick(session: nox.Session) -> None:
     """Run the fastest tests: pure logic, without random examples."""
+    _pip_install(session, "test")
     session.run(*PYTEST, "-m", "not live and not hypothesis", *NOT_QUICK, *PURE, *session.posargs)
 
 
 @nox.session
 def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples and on other paths."""
-    _install(session, *TEST_PACKAGES)
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES)
+    # With nothing in the cache, most tests would only interpret their kernels.
+    session.run(PYTHON, "-m", "hearsay.compile_kernels")
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *DRAWING, "--histories", "150", *session.posargs, env=profile)
@@ -86,8 +91,9 @@ def deep(session: nox.Session) -> None:
 @nox.session
 def browser(session: nox.Session) -> None:
     """Test reports and pages in headless Chromium, which apt installs if there is none."""
+    _pip_install(session, "browser")
     if not any(map(shutil.which, CHROMIUM)):
-        _install(session, "chromium")
+        _apt_install(session, "chromium")
     if shutil.which("npm"):
         session.run(PYTHON, "-m", "hearsay.report.bundle", "--check")
     else:
@@ -101,7 +107,8 @@ def databases(session: nox.Session) -> None:
 
     Arguments are names of systems: only these are tested.
     """
-    _install(session, *DATABASES)
+    _pip_install(session, "test")
+    _apt_install(session, *DATABASES)
     session.run(PYTHON, "-m", "tests.databases.run", *session.posargs)
 
 
@@ -111,12 +118,21 @@ def portable(session: nox.Session) -> None:
 
     Python comes from micromamba or uv, if one of them is there.
     """
+    _pip_install(session, "test")
     can_fetch = any(map(shutil.which, ("micromamba", "uv")))
-    _install(session, "postgresql", *(() if can_fetch else ("python3-venv",)))
+    _apt_install(session, "postgresql", *(() if can_fetch else ("python3-venv",)))
     session.run(PYTHON, "-m", "tests.portable")
 
 
-def _install(session: nox.Session, *packages: str) -> None:
+def _pip_install(session: nox.Session, group: str) -> None:
+    """Install a dependency group of pyproject.toml, at the versions in requirements.lock."""
+    wanted = nox.project.dependency_groups(nox.project.load_toml("pyproject.toml"), group)
+    # Making bytecode of all modules would take most of the time, and few of them are ever imported.
+    options = ("-q", "--disable-pip-version-check", "--no-compile", "-c", "requirements.lock")
+    session.run(PYTHON, "-m", "pip", "install", *options, *wanted, log=False)
+
+
+def _apt_install(session: nox.Session, *packages: str) -> None:
     """Install Debian packages, unless all are installed or this machine has no ``dpkg``."""
     if not shutil.which("dpkg"):
         session.log(f"dpkg is missing: install these yourself: {', '.join(packages)}")
@@ -131,6 +147,7 @@ def _install(session: nox.Session, *packages: str) -> None:
 @nox.session
 def lint(session: nox.Session) -> None:
     """Run ruff and mypy --strict; check for stale protos and files that do not belong in git."""
+    _pip_install(session, "lint")
     session.run(PYTHON, "-m", "ruff", "format", "--check", ".")
     session.run(PYTHON, "-m", "ruff", "check", ".")
     session.run(PYTHON, "-m", "mypy", *TYPED, "tests", "noxfile.py")
@@ -141,6 +158,7 @@ def lint(session: nox.Session) -> None:
 @nox.session
 def protos(session: nox.Session) -> None:
     """Generate the protobuf code; ``--check`` only checks whether it is up to date."""
+    _pip_install(session, "lint")
     session.run(PYTHON, "-m", "hearsay.protos.generate", *session.posargs)
 
 
@@ -151,6 +169,7 @@ def conformance(session: nox.Session) -> None:
     The collection is a folder with a ``run.py``, named by the first argument or by
     HEARSAY_CONFORMANCE.  Without it, that half is skipped.
     """
+    _pip_install(session, "test")
     session.run(PYTHON, "-m", "pytest", "-q", "tests/histories/test_corpus.py")
     named = [*session.posargs, os.environ.get("HEARSAY_CONFORMANCE", "")][0]
     runner = Path(named) / "run.py"
@@ -189,6 +208,7 @@ def bench(session: nox.Session) -> None:
 
     Further arguments go to that module.
     """
+    _pip_install(session, "browser")
     name, *arguments = session.posargs or ["commands"]
     session.run(PYTHON, "-m", f"benchmarks.{name}", *arguments)
 
@@ -200,6 +220,7 @@ def nightly(session: nox.Session) -> None:
     The campaign writes an HTML summary. Then run property tests with new examples, and many more
     random histories.
     """
+    _pip_install(session, "test")
     session.run(HEARSAY, "campaign", "campaigns/nightly.toml", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "nightly"}
     session.run(*PYTEST, *DRAWING, "--histories", "1000", *PROPERTIES, env=profile)
@@ -208,6 +229,7 @@ def nightly(session: nox.Session) -> None:
 @nox.session
 def docs(session: nox.Session) -> None:
     """Build the documentation as pages in build/docs; arguments go to ``mkdocs build``."""
+    _pip_install(session, "docs")
     environment = {"NO_MKDOCS_2_WARNING": "1"}
     session.run(PYTHON, "-m", "mkdocs", "build", "--strict", *session.posargs, env=environment)
 
@@ -215,6 +237,7 @@ def docs(session: nox.Session) -> None:
 @nox.session
 def endurance(session: nox.Session) -> None:
     """Kill and damage nodes under 16 clients for two minutes, and check that nothing is lost."""
+    _pip_install(session, "test")
     session.run(
         PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance", *session.posargs
     )
@@ -227,6 +250,7 @@ def definition(session: nox.Session) -> None:
     Then judge about 100,000 runs of correct clusters, spread over all workloads: none may be
     invalid.
     """
+    _pip_install(session, "test")
     count = int([*session.posargs, "100000"][0])
     models = "tests/checker/linearizability/test_many_small_histories.py"
     session.run(PYTHON, "-m", "pytest", "-q", "--histories", str(count), models)
@@ -241,5 +265,6 @@ def differential(session: nox.Session) -> None:
 
     There are 25,000 of each kind: lists or registers, with unique or repeated values.
     """
+    _pip_install(session, "test")
     count = session.posargs or ["25000"]
     session.run(PYTHON, "-m", "tests.checker.transactions.differential", *count)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
@@ -54,6 +55,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=60,
         help="how many random histories of each model the checkers are compared on",
     )
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not even import the browser's tests unasked: Playwright may not be installed."""
+    is_unasked = "browser" not in config.option.markexpr
+    return (is_unasked and collection_path.name == "test_in_browser.py") or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
