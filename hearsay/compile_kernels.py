@@ -1,11 +1,12 @@
-"""Compile all numba kernels ahead of time, so that the first check need not wait for them.
+"""Compile numba kernels ahead of time, so that no check has to wait for them.
 
-``./setup`` runs it: ``python -m hearsay.compile_kernels``.
+A long run does this for its own check. ``python -m hearsay.compile_kernels`` compiles them all.
 """
 
 from __future__ import annotations
 
-import sys
+import argparse
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +22,8 @@ from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos, Op, ProcessId
-from hearsay.kernel_cache import use_kernel_cache
+from hearsay.kernel_cache import receipt, use_kernel_cache
+from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent
 
 CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}
@@ -43,34 +45,53 @@ CONCURRENT: Final = 16
 It is large enough to make the search grow its tables, so that the code for that is compiled too.
 """
 
+SAMPLES: Final = (*MODELS, *WORKLOADS, "edn")
+"""The names of the samples: models, kinds of transactions, and the reader of large files."""
 
-def compile_kernels() -> int:
-    """Run every algorithm once, which compiles its kernels; return the number of histories used."""
+
+def compile_kernels(samples: Iterable[str] = SAMPLES) -> None:
+    """Check the named samples with all algorithms that fit, which compiles their kernels."""
     use_kernel_cache()
-    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_window  # noqa: PLC0415
+    from hearsay import compiler  # noqa: PLC0415  It imports numba, which reads the cache's place.
     from hearsay.histories.formats.syntax.edn_kernel import in_json  # noqa: PLC0415
 
-    files = sorted(CORPUS.glob("*linearizable/*/*.*"))
-    for path in files:
-        name = path.parent.name
-        initial = INITIAL.get(name)
-        model = MODELS[name](initial)
-        history = read_history(path, CODECS[name]).history
-        for part in history.by_key().values():
+    compiler.LINES_MAX = 0
+    for name in samples:
+        if name in MODELS:
+            _check_objects(name)
+        elif name in WORKLOADS:
+            _check_transactions(name)
+        else:
+            in_json("{:type :ok}")
+        if path := receipt(name):
+            path.touch()
+
+
+def _check_objects(name: str) -> None:
+    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_window  # noqa: PLC0415
+
+    initial = INITIAL.get(name)
+    model = MODELS[name](initial)
+    for path in sorted(CORPUS.glob(f"*linearizable/{name}/*.*")):
+        for part in read_history(path, CODECS[name]).history.by_key().values():
             answer = dispatch(part.columns(), name, initial)
-            if isinstance(answer, Linearizable):
-                answer.order()
             for traced in (False, True):
                 search_window(part.ops, model, Budget(), traced=traced)
             Refuter(part.ops, model).refutes(range(len(part.ops)), Budget())
-    search_window(_hard_violation(), MODELS["register"](None), Budget())
-    in_json("{:type :ok}")
-    for workload in WORKLOADS:
-        checker = TransactionChecker(workload)
-        verdict = checker.check(_write_skews(lists=WORKLOADS[workload].lists), Budget())
-        assert isinstance(verdict, Invalid), (
-            "_write_skews() was not judged invalid, so the cycle search may not be compiled"
-        )
+            if isinstance(answer, Linearizable):
+                answer.order()
+    if name == "cas-register":
+        search_window(_hard_violation(), model, Budget())
+
+
+def _check_transactions(workload: str) -> None:
+    lists = WORKLOADS[workload].lists
+    verdict = TransactionChecker(workload).check(_write_skews(lists=lists), Budget())
+    assert isinstance(verdict, Invalid), (
+        "_write_skews() was not judged invalid, so the cycle search may not be compiled"
+    )
+    if lists:
+        return
     for level in DEMANDS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
         assert isinstance(verdict, Invalid), (
@@ -78,7 +99,6 @@ def compile_kernels() -> int:
         )
     verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
     assert isinstance(verdict, Valid), "no serial order was found for the serializable sample"
-    return len(files) + len(WORKLOADS)
 
 
 def _hard_violation() -> list[Op]:
@@ -160,5 +180,17 @@ def _out_of_order() -> History:
     return History.of(ops)
 
 
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("samples", nargs="*", help=f"by default all: {', '.join(SAMPLES)}")
+    parser.add_argument("--parent", type=int, help=PARENT_HELP)
+    given = parser.parse_args()
+    if unknown := set(given.samples) - set(SAMPLES):
+        parser.error(f"no such sample: {', '.join(sorted(unknown))}")
+    if given.parent:
+        die_with_parent(given.parent)
+    compile_kernels(given.samples or SAMPLES)
+
+
 if __name__ == "__main__":
-    print(f"compiled all kernels by checking {compile_kernels()} sample histories", file=sys.stderr)
+    main()

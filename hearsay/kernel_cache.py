@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
@@ -24,6 +24,9 @@ _VARIABLE: Final = "NUMBA_CACHE_DIR"
 _DIGEST: Final = re.compile(r"[0-9a-f]{16}")
 _IMPORT: Final = re.compile(rb"^from hearsay\.([\w.]+) import (\([^)]*\)|.*)", re.MULTILINE)
 _CONSTANT: Final = re.compile(rb"\b[A-Z][A-Z\d_]+\b")
+
+before_compiling: Final[list[Callable[[], None]]] = []
+"""Functions to call, once, when this process first has to wait for the compiler."""
 
 
 def use_kernel_cache(root: Path = _ROOT) -> None:
@@ -47,6 +50,12 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
                 os.environ[_VARIABLE] = str(directory)
                 return
     _do_without_cache()
+
+
+def receipt(sample: str) -> Path | None:
+    """Return the file that exists once the kernels for ``sample`` are cached; None if no cache."""
+    directory = os.environ.get(_VARIABLE)
+    return Path(directory, f"{sample}.compiled") if directory else None
 
 
 def _folders(root: Path) -> Iterator[Path]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
 from hearsay.histories.op import Nanos
@@ -47,10 +48,38 @@ def monotonic_seconds() -> float:
     return time.monotonic_ns() / 1e9
 
 
+class _Stopwatch:
+    """The monotonic time in nanoseconds, less the time in ``deadlines_suspended``."""
+
+    lost = 0
+    stopped_at: int | None = None
+
+    def read(self) -> int:
+        return self.stopped_at or time.monotonic_ns() - self.lost
+
+
+_STOPWATCH = _Stopwatch()
+
+
 def deadline_after(seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether ``seconds`` have passed since this call."""
-    end = time.monotonic_ns() + int(seconds * 1e9)
-    return lambda: time.monotonic_ns() >= end
+    end = _STOPWATCH.read() + int(seconds * 1e9)
+    return lambda: _STOPWATCH.read() >= end
+
+
+@contextmanager
+def deadlines_suspended() -> Iterator[None]:
+    """Keep the time in this context from counting towards any ``deadline_after``.
+
+    Contexts may be nested, but only one thread at a time may be in one.
+    """
+    outer, now = _STOPWATCH.stopped_at, _STOPWATCH.read()
+    _STOPWATCH.stopped_at = now
+    try:
+        yield
+    finally:
+        _STOPWATCH.lost = time.monotonic_ns() - now
+        _STOPWATCH.stopped_at = outer
 
 
 def cpu_seconds() -> float:

@@ -12,10 +12,12 @@ from typing import Any, ParamSpec, TypeVar, cast
 
 from numba import njit
 
+from hearsay.compiler import kernel
+
 _Args = ParamSpec("_Args")
 _Answer = TypeVar("_Answer")
 
-_CACHED: Any = {"cache": True, "nogil": True, "no_cfunc_wrapper": True}
+_CACHED: Any = {"nogil": True, "no_cfunc_wrapper": True}
 _INNER: Any = {"nogil": True, "no_cpython_wrapper": True, "no_cfunc_wrapper": True}
 _BARE: Any = {"_nrt": False}
 """Numba options that turn reference counting off.
@@ -25,8 +27,8 @@ They are private to numba, so test_kernels.py checks that they still work and ar
 
 
 def jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
-    """Compile a kernel on its first call, and cache it.  Unlike ``bare_jit``, allow allocation."""
-    return cast("Callable[_Args, _Answer]", njit(**_CACHED)(function))
+    """Compile a kernel once that pays, and cache it.  Unlike ``bare_jit``, allow allocation."""
+    return kernel(function, **_CACHED)
 
 
 def inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
@@ -40,7 +42,7 @@ def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
     With reference counting, each access to an array in a tuple updates a count, which took nine
     tenths of the run time.
     """
-    return cast("Callable[_Args, _Answer]", njit(**_CACHED, **_BARE)(function))
+    return kernel(function, **_CACHED, **_BARE)
 
 
 def bare_inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:

@@ -45,8 +45,6 @@ def engine(steps: int) -> Any:
 
 @cache
 def _compiled() -> Any:
-    from numba import njit  # noqa: PLC0415  numba takes long to import
+    from hearsay.checker.kernels.jit import jit  # noqa: PLC0415  numba takes long to import
 
-    # Each kernel is compiled when it is first called, and its machine code is kept on disk.
-    jit = njit(cache=True, nogil=True)
     return SimpleNamespace(**{name: jit(kernel) for name, kernel in _KERNELS.items()})

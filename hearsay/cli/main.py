@@ -18,7 +18,7 @@ from hearsay.cli.inspecting import commands as looking
 from hearsay.cli.numbers import CheckedCommand
 from hearsay.cli.running import commands as running
 from hearsay.garbage_collection import collect_seldom
-from hearsay.kernel_cache import use_kernel_cache
+from hearsay.kernel_cache import before_compiling, use_kernel_cache
 from hearsay.system_table import SYSTEMS
 
 USAGE: Final = 2
@@ -27,6 +27,11 @@ INTERRUPTED: Final = 130
 
 COMPLETING: Final = "_HEARSAY_COMPLETE"
 """The environment variable that the shell sets when it asks for tab completions."""
+
+COMPILING: Final = (
+    "Compiling the checker's inner loops. This happens once, takes up to half a minute, and does"
+    " not count towards time limits."
+)
 
 ENDING_MAX_S: Final = 3.0
 """Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
@@ -88,6 +93,7 @@ def main() -> None:
     # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     use_kernel_cache()
+    before_compiling.append(lambda: print(COMPILING, file=sys.stderr, flush=True))
     collect_seldom()
     if COMPLETING in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.

@@ -23,10 +23,12 @@ from hearsay.driver.planning import live_options, plan_faults
 from hearsay.exit_codes import ExitCode, worst
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import Nanos
+from hearsay.judging.asked import checkers_of
 from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.limits import check_number
+from hearsay.live.compiling import compiling, samples_for
 from hearsay.live.executor import Watcher
 from hearsay.live.on_hosts import run_isolated
 from hearsay.live.run import run_live
@@ -158,12 +160,13 @@ def make_run(
     """
     schedule = plan_faults(options) if schedule is None else schedule
     system, options = prepare(options, schedule)
+    samples = samples_for(checkers_of(options), options.time_s, options.rate_hz)
     clock, arguments = RunClock(), () if campaign else tuple(sys.argv[1:])
     record = record_of(options, options.command(), arguments, clock.began_at, campaign=campaign)
     run = store.create(record)
     has_failed = False
     try:
-        with watcher.running(options, run, clock.now) as watching:
+        with compiling(samples), watcher.running(options, run, clock.now) as watching:
             live = partial(
                 run_live,
                 *(options, run, schedule, clock),

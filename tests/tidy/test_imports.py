@@ -34,8 +34,8 @@ FAULT_INTERFACES = {
 MAY_IMPORT: dict[str, set[str]] = {
     HISTORIES: {"numpy"},
     f"{HISTORIES}.table": {HISTORIES, "pandas"},
-    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "numba"},
-    CHECKER: {HISTORIES, "numpy", "numba", "scipy"},
+    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "numba", "hearsay.compiler"},
+    CHECKER: {HISTORIES, "numpy", "numba", "hearsay.compiler", "scipy"},
     WORKLOADS: {HISTORIES, CHECKER},
     NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
     PROTOS: {*GRPC, "grpc_tools"},
@@ -58,6 +58,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     BUNDLED: {*PUBLIC, "psycopg", "pymongo", "pymysql", "redis"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").glob("*.py")},
     "hearsay.kernel_cache": {"numba"},
+    "hearsay.compiler": {"hearsay.kernel_cache", "hearsay.wall_clock", "numba", "numpy"},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     f"{LAB}.cluster.calls": {NEMESIS, PROTOS, RUNTIME, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}

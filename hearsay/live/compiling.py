@@ -1,0 +1,63 @@
+"""Compile the kernels that a run's check will need, while the run is under way."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from hearsay.checker.base import Checker
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.engines import SMALL_OPS_MAX
+from hearsay.checker.models.catalogue import known_as
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.kernel_cache import receipt
+
+SECONDS_MIN: Final = 10.0
+"""A shorter run would end before the compiler has finished much."""
+
+_NICENESS: Final = 15
+_ROOT: Final = Path(__file__).parents[2]
+"""The directory from which ``hearsay`` can be imported."""
+
+
+def samples_for(checkers: Iterable[Checker], seconds: float, rate_hz: float) -> list[str]:
+    """Return the names of the samples (see ``compile_kernels``) that a run should compile."""
+    if seconds < SECONDS_MIN or seconds * rate_hz <= SMALL_OPS_MAX:
+        return []
+    names = []
+    for checker in checkers:
+        if isinstance(checker, TransactionChecker):
+            names.append(checker.workload)
+        elif isinstance(checker, LinearizabilityChecker):
+            # Users' models need only the search, and every model's samples compile that.
+            names.append((known_as(checker.model) or ("counter",))[0])
+    return [name for name in names if (path := receipt(name)) and not path.exists()]
+
+
+@contextmanager
+def compiling(samples: list[str]) -> Iterator[None]:
+    """Let a process of low priority compile the kernels for ``samples`` while the context lasts.
+
+    If it fails or does not finish, the check compiles what it misses.
+    """
+    command = (sys.executable, "-m", "hearsay.compile_kernels", "--parent", str(os.getpid()))
+    with ExitStack() as ending:
+        if samples:
+            with suppress(OSError):
+                child = subprocess.Popen(  # noqa: S603  Our own module.
+                    (*command, *samples),
+                    cwd=_ROOT,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.DEVNULL,
+                    process_group=0,
+                )
+                ending.callback(child.wait)
+                ending.callback(child.kill)
+                os.setpriority(os.PRIO_PROCESS, child.pid, _NICENESS)
+        yield
