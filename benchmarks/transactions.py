@@ -33,13 +33,13 @@ from rich.table import Table
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
 from hearsay.checker.transactions.options import DEFAULT_MODELS
+from hearsay.compile_kernels import compile_kernels
 from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
-from hearsay.histories.formats.syntax.edn_kernel import in_json
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
@@ -331,7 +331,7 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     # Warm up, so that no measurement includes loading the compiled kernels.
-    in_json("{:type :ok}")
+    compile_kernels(("edn", "append", "wr"))
     judge(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:
         judge(blind(10_000, 1_000), "wr", [model], Budget())

@@ -31,8 +31,8 @@ from hearsay.wall_clock import deadlines_suspended, monotonic_seconds
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
-LINES_MAX = 4_000_000
-"""A kernel is compiled once this process has interpreted so many of its lines: 1 or 2 seconds."""
+LINES_MAX = 2_000_000
+"""A kernel is compiled once this process has interpreted so many of its lines: about a second."""
 
 _BYTES_PER_LINE: Final = 1_000
 """Copying so many bytes of a kernel's arguments counts as interpreting one line."""

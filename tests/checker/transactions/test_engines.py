@@ -7,6 +7,7 @@ import random
 import numpy as np
 import pytest
 
+from hearsay import compiler
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import engine
@@ -19,10 +20,12 @@ from tests.checker.transactions.executors import Database, ReadCommitted, Shape,
 from tests.processes import python
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("lists", [True, False])
 def test_compiled_and_plain_kernels_judge_alike(
     lists: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(compiler, "LINES_MAX", 0)
     workload = "append" if lists else "wr"
     for seed, database in enumerate((Database, ReadCommitted, Stale)):
         shape = Shape(txns=60, processes=6, keys=5, lists=lists, unknown=0.1)
