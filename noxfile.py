@@ -28,6 +28,7 @@ PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
 WAITING = ("-n", str(cores() * 3 // 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
+COMPILE = (PYTHON, "-m", "hearsay.compile_kernels")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
 PROPERTIES = (
@@ -62,9 +63,11 @@ TYPED = ("hearsay", "benchmarks", "examples")
 @nox.session
 def tests(session: nox.Session) -> None:
     """Run the tests that every change must pass; arguments go to pytest."""
-    _pip_install(session, "test")
-    _apt_install(session, *TEST_PACKAGES)
-    session.run(*PYTEST, *WAITING, *session.posargs)
+    # While pip keeps one core busy, the other compiles the kernels that the tests use most.
+    with subprocess.Popen([*COMPILE, "cas-register", "edn"]):  # noqa: S603  A fixed command.
+        _pip_install(session, "test")
+        _apt_install(session, *TEST_PACKAGES)
+        session.run(*PYTEST, *WAITING, *session.posargs)
 
 
 @nox.session
@@ -80,7 +83,7 @@ def deep(session: nox.Session) -> None:
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES)
     # With nothing in the cache, most tests would only interpret their kernels.
-    session.run(PYTHON, "-m", "hearsay.compile_kernels")
+    session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *DRAWING, "--histories", "150", *session.posargs, env=profile)

@@ -42,11 +42,15 @@ _TURN_SECONDS: Final = 60.0
 """How long to wait for another process that compiles the same kernel; it may have been stopped."""
 
 
-def kernel(function: _Function, **options: bool) -> _Function:
-    """Return ``function`` as a cached kernel; ``options`` are those of ``numba.njit``."""
+def kernel(function: _Function, *, is_hot: bool = False, **options: bool) -> _Function:
+    """Return ``function`` as a cached kernel; ``options`` are those of ``numba.njit``.
+
+    A kernel that ``is_hot`` gets only large jobs, and is never interpreted.
+    """
     if vars(config)["DISABLE_JIT"]:
         return function
     dispatcher = _Kernel(function, targetoptions={"nopython": True, **options})
+    dispatcher.lines = LINES_MAX if is_hot else 0
     dispatcher.enable_caching()
     return cast("_Function", dispatcher)
 
@@ -56,18 +60,19 @@ class _TooLong(Exception):
 
 
 class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
-    _lines = 0
+    lines: int
+    """How many lines have been interpreted."""
 
     def _compile_for_args(self, *args: Any) -> Any:
         """Return what to call with ``args``; numba asks if it has no machine code for them yet."""
-        if self._lines < LINES_MAX and not self._is_cached(tuple(map(self.typeof_pyval, args))):
+        if self.lines < LINES_MAX and not self._is_cached(tuple(map(self.typeof_pyval, args))):
             return self._interpret
         return super()._compile_for_args(*args)
 
     def _interpret(self, *args: Any) -> Any:
         """Run as plain Python. If that takes too long, undo it and run compiled."""
         arrays = list(_writable(args))
-        lines = self._lines + _LINES_PER_CALL + sum(a.nbytes for a in arrays) // _BYTES_PER_LINE
+        lines = self.lines + _LINES_PER_CALL + sum(a.nbytes for a in arrays) // _BYTES_PER_LINE
         before = [(array, array.copy()) for array in arrays] if lines < LINES_MAX else []
 
         def count(*_: object) -> Any:
@@ -85,9 +90,9 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
                 result = function(*args)
             finally:
                 sys.settrace(tracer)
-            self._lines = lines
+            self.lines = lines
             return _as_compiled(result)
-        self._lines = LINES_MAX
+        self.lines = LINES_MAX
         for array, content in before:
             array[...] = content
         return self(*args)

@@ -22,7 +22,7 @@ from hearsay.histories.formats.syntax.edn import (
     without_comments,
 )
 
-LONG: Final = 2**21
+LONG: Final = 2**22
 """The file size in bytes from which it pays to load the compiled EDN parser, ``edn_kernel``."""
 
 _BLANK: Final = " \t\r\n,"

@@ -12,6 +12,7 @@ Bytes are compared by their ASCII codes: 34 is a quote, 35 #, 44 a comma, 58 a c
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 import numpy as np
@@ -69,7 +70,7 @@ def in_json(text: str) -> bytes | None:
     return written[: length + 2].tobytes()
 
 
-@kernel
+@partial(kernel, is_hot=True)
 def to_json(text: UInt8s, out: UInt8s) -> int:
     """Write the values of ``text`` as JSON, with commas between them.
 
