@@ -20,7 +20,7 @@ from types import FunctionType
 from typing import Any, Final, TypeVar, cast
 
 import numpy as np
-from numba import config
+from numba import config, njit
 from numba.core.caching import FunctionCache
 from numba.core.compiler_lock import global_compiler_lock
 from numba.core.dispatcher import Dispatcher
@@ -53,6 +53,12 @@ def kernel(function: _Function, *, is_hot: bool = False, **options: bool) -> _Fu
     dispatcher.lines = LINES_MAX if is_hot else 0
     dispatcher.enable_caching()
     return cast("_Function", dispatcher)
+
+
+def inner_kernel(function: _Function, **options: Any) -> _Function:
+    """Return ``function`` for kernels to call; Python cannot, which halves the compile time."""
+    options |= {"no_cpython_wrapper": True, "no_cfunc_wrapper": True}
+    return cast("_Function", njit(**options)(function))
 
 
 class _TooLong(Exception):
@@ -106,10 +112,13 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
             with self._turn():
                 return super().compile(signature)
 
+    def _has_cache(self) -> bool:
+        return isinstance(self._cache, FunctionCache)
+
     def _is_cached(self, signature: Any) -> bool:
-        stored: Any = self._cache
-        if not hasattr(stored, "_cache_file"):
+        if not self._has_cache():
             return False
+        stored = self._cache
         key = stored._index_key(signature, self.targetctx.codegen())  # noqa: SLF001
         return key in stored._cache_file._load_index()  # noqa: SLF001
 
@@ -119,7 +128,7 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
 
         If two stored it at once for different types, numba could mix up the two machine codes.
         """
-        if not isinstance(self._cache, FunctionCache):
+        if not self._has_cache():
             yield
             return
         folder, end = Path(self.stats.cache_path), monotonic_seconds() + _TURN_SECONDS

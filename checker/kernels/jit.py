@@ -8,17 +8,14 @@ halves the compile time.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, ParamSpec, TypeVar
 
-from numba import njit
-
-from hearsay.compiler import kernel
+from hearsay.compiler import inner_kernel, kernel
 
 _Args = ParamSpec("_Args")
 _Answer = TypeVar("_Answer")
 
 _CACHED: Any = {"nogil": True, "no_cfunc_wrapper": True}
-_INNER: Any = {"nogil": True, "no_cpython_wrapper": True, "no_cfunc_wrapper": True}
 _BARE: Any = {"_nrt": False}
 """Numba options that turn reference counting off.
 
@@ -33,7 +30,7 @@ def jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 
 def inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
     """Compile a function that only other kernels call.  It may allocate memory."""
-    return cast("Callable[_Args, _Answer]", njit(**_INNER)(function))
+    return inner_kernel(function, nogil=True)
 
 
 def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
@@ -47,4 +44,4 @@ def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 
 def bare_inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
     """Compile a kernel's helper with reference counting off; it must not allocate memory."""
-    return cast("Callable[_Args, _Answer]", njit(**_INNER, **_BARE)(function))
+    return inner_kernel(function, nogil=True, **_BARE)

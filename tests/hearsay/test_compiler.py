@@ -16,7 +16,7 @@ from hearsay import compiler, kernel_cache
 from hearsay.wall_clock import deadline_after, deadlines_suspended
 
 
-@numba.njit(no_cpython_wrapper=True)
+@compiler.inner_kernel
 def _double(number: int) -> int:
     return 2 * number
 

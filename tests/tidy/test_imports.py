@@ -34,8 +34,8 @@ FAULT_INTERFACES = {
 MAY_IMPORT: dict[str, set[str]] = {
     HISTORIES: {"numpy"},
     f"{HISTORIES}.table": {HISTORIES, "pandas"},
-    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "numba", "hearsay.compiler"},
-    CHECKER: {HISTORIES, "numpy", "numba", "hearsay.compiler", "scipy"},
+    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "hearsay.compiler"},
+    CHECKER: {HISTORIES, "numpy", "hearsay.compiler", "scipy"},
     WORKLOADS: {HISTORIES, CHECKER},
     NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
     PROTOS: {*GRPC, "grpc_tools"},

@@ -16,9 +16,8 @@ from functools import partial
 from typing import Final
 
 import numpy as np
-from numba import njit
 
-from hearsay.compiler import kernel
+from hearsay.compiler import inner_kernel, kernel
 from hearsay.histories.columns import Int64s, UInt8s
 
 STRANGE: Final = -1
@@ -26,9 +25,6 @@ STRANGE: Final = -1
 
 GROWTH_MAX: Final = 5
 """One byte of EDN is translated to at most this many bytes of JSON: "{" becomes '{"":['."""
-
-_inner: Final = njit(no_cpython_wrapper=True, no_cfunc_wrapper=True)
-"""The decorator for a function that only the kernel calls."""
 
 _DEPTH_MAX: Final = 64
 _KEYS_MAX: Final = 32
@@ -141,7 +137,7 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
     return STRANGE if depth else to
 
 
-@_inner
+@inner_kernel
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
     """Record the key ``out[begin:end]`` of a top-level JSON object; return whether it is allowed.
 
@@ -158,7 +154,7 @@ def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> boo
     return True
 
 
-@_inner
+@inner_kernel
 def _separates(text: UInt8s, at: int) -> bool:
     """Return whether the colon at ``at`` is JSON's separator, not the start of an EDN keyword."""
     if at and text[at - 1] == 34:
@@ -166,7 +162,7 @@ def _separates(text: UInt8s, at: int) -> bool:
     return at + 1 < text.size and _KINDS[text[at + 1]] in (_BLANK, _QUOTE, _OPEN)
 
 
-@_inner
+@inner_kernel
 def _copy(text: UInt8s, out: UInt8s, to: int) -> int:
     for byte in text:
         out[to] = byte
@@ -174,7 +170,7 @@ def _copy(text: UInt8s, out: UInt8s, to: int) -> int:
     return to
 
 
-@_inner
+@inner_kernel
 def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
     """Copy the string that starts at ``text[at]``, with its quotes, to ``out[to:]``.
 
@@ -197,7 +193,7 @@ def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
     return -1, to
 
 
-@_inner
+@inner_kernel
 def _copy_atom(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
     """Write the keyword, symbol or number that starts at ``text[at]`` to ``out[to:]`` as JSON.
 
@@ -231,7 +227,7 @@ def _copy_atom(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
     return end, to + 1
 
 
-@_inner
+@inner_kernel
 def _same(text: UInt8s, other: UInt8s) -> bool:
     if text.size != other.size:
         return False
@@ -241,7 +237,7 @@ def _same(text: UInt8s, other: UInt8s) -> bool:
     return True
 
 
-@_inner
+@inner_kernel
 def _is_number(text: UInt8s) -> bool:
     """Return whether ``text`` is a valid JSON number without an exponent."""
     begin = 1 if text[0] == 45 else 0
