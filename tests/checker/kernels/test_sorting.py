@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import random
 
 import numpy as np
@@ -38,7 +39,7 @@ def _bad_calls(tree: ast.Module, *, kernels_only: bool) -> list[tuple[int, str]]
         for function in ast.walk(tree)
         if isinstance(function, ast.FunctionDef)
         and (
-            any("jit" in ast.unparse(decorator) for decorator in function.decorator_list)
+            any(re.search("jit|kernel", ast.unparse(one)) for one in function.decorator_list)
             or kernels_only
         )
         for call in ast.walk(function)
