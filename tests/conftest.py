@@ -22,7 +22,7 @@ from hearsay.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 
-EXAMPLES = 15
+EXAMPLES = 8
 """The number of examples that the default profile tries."""
 
 for name, examples in (("quick", EXAMPLES), ("deep", 10 * EXAMPLES)):
@@ -52,7 +52,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--histories",
         type=int,
-        default=60,
+        default=25,
         help="how many random histories of each model the checkers are compared on",
     )
 

@@ -14,6 +14,7 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combi
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.hearsay.memory_cluster import Defect, Manners, draw_run, judged_in_memory, run_in_memory
+from tests.sampling import deep_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
 """The checkers that every run has; ignored here, as they need more calls than a short run makes."""
@@ -60,7 +61,7 @@ def shows(defect: Defect, workload: str) -> bool:
     return found[True] == 3
 
 
-@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("workload", deep_after(8, WORKLOADS))
 def test_a_simple_defect_shows_in_most_short_runs(workload: str) -> None:
     # This shows that the short runs above exercise the checkers enough to reveal false alarms.
     assert any(shows(defect, workload) for defect in Defect)

@@ -104,6 +104,7 @@ def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_
     assert json.loads(record.read_text())["commit"] is None
 
 
+@pytest.mark.deep
 def test_a_project_with_packages_of_the_same_names_is_not_disturbed(
     site: Path, run: Run, tmp_path: Path
 ) -> None:

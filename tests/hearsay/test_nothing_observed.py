@@ -21,6 +21,7 @@ from hearsay.histories.errors import HistoryError
 from hearsay.judging.check_spec import CONDITIONS, CheckOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
+from tests.sampling import deep_after
 
 QUESTIONS: Final = (
     *(CheckOptions(model=name) for name in MODELS),
@@ -96,7 +97,9 @@ def code_of(path: Path, asked: CheckOptions) -> ExitCode:
 
 
 @pytest.mark.parametrize(
-    "asked", QUESTIONS, ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}"
+    "asked",
+    deep_after(len(MODELS), QUESTIONS),
+    ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}",
 )
 def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path]) -> None:
     judged = 0

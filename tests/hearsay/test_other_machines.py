@@ -58,6 +58,7 @@ def succeeds(machine: str, folder: Path, command: str) -> None:
     assert (done.returncode, done.stderr) == (0, ""), done
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_a_users_system_runs_on_the_python_of_conda_forge(tmp_path: Path) -> None:
     system = ROOT / "docs" / "store" / "system.py"

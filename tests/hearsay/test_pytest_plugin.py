@@ -9,7 +9,6 @@ import pytest
 
 from tests.hearsay.runs.searching import search_runs
 from tests.processes import ROOT
-from tests.sampling import deep_after
 
 pytest_plugins = ["pytester"]
 
@@ -136,10 +135,9 @@ def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pyteste
     assert (suite.path / "runs" / run.name / "report.html").is_file()
 
 
+@pytest.mark.deep
 @pytest.mark.live
-@pytest.mark.parametrize(
-    "wrong", deep_after(1, [True, False]), ids=["with a copy on each node", "right"]
-)
+@pytest.mark.parametrize("wrong", [True, False], ids=["with a copy on each node", "right"])
 def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong: bool) -> None:
     server = SERVER.replace("if sys.argv[2]:", "if False:") if wrong else SERVER
     suite.makepyfile(test_it=LIVE, system=SYSTEM, server=server)

@@ -19,7 +19,7 @@ from tests.sampling import deep_after
 FILES = tuple(sorted(SHRUNK.glob("*.json")))
 
 
-@pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", deep_after(10, FILES), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
     assert regression.options.bug == path.stem

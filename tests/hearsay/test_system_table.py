@@ -7,6 +7,8 @@ import sys
 from pathlib import Path
 from pkgutil import resolve_name
 
+import pytest
+
 from hearsay.runs.resolve import READS
 from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -46,6 +48,7 @@ def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> Non
         assert (done.returncode, done.stderr) == (code, ""), done
 
 
+@pytest.mark.deep
 def test_users_campaign_needs_no_built_in_cluster(tmp_path: Path) -> None:
     (tmp_path / "mine.toml").write_text(
         f'[budget]\nreruns = 0\n[[matrix]]\nworld = "live"\nsystem = "{STORE}"\n'

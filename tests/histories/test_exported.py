@@ -23,6 +23,7 @@ from hearsay.judging.judge import judge
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
+from tests.sampling import deep_after
 
 
 def run_of(name: str) -> list[Event]:
@@ -44,7 +45,7 @@ def judged(path: Path) -> tuple[Reading, Verdict]:
     return reading, combine(judge(each, reading.history, Budget()) for each in spec.checkers)
 
 
-@pytest.mark.parametrize("name", sorted(WORKLOADS))
+@pytest.mark.parametrize("name", deep_after(8, sorted(WORKLOADS)))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
     (again, verdict), run = judged(edn), read_history(journal, WORKLOADS[name].codec).history

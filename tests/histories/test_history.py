@@ -177,6 +177,7 @@ def test_columns_of_nothing_are_empty() -> None:
     assert History(()).columns().invoked.size == 0
 
 
+@pytest.mark.deep
 def test_a_million_ops_fit_into_a_gibibyte() -> None:
     count = 20_000
     tracemalloc.start()

@@ -423,6 +423,7 @@ def test_op_codes_are_renamed_before_they_are_read(rename: dict[str, str], tmp_p
         assert verdict_of(path, "kv", **rename) == expected
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("expected", "old"), [("valid", -1), ("invalid", 599)])
 def test_a_refused_cas_counts_in_a_long_history(expected: str, old: int, tmp_path: Path) -> None:
     # Long histories go to the algorithms for registers, which cannot judge such an answer.

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import ast
-import re
 import random
+import re
 
 import numpy as np
 import pytest

@@ -20,6 +20,7 @@ from hearsay.histories.notation import parse_history
 from tests.checker.oracle import is_linearization
 from tests.checker.random_histories import Shape, correct_history
 from tests.checker.verdicts import holds
+from tests.sampling import deep_after
 
 VALID = {
     "reads see what is there": """
@@ -273,7 +274,7 @@ def test_indices_of_a_part_of_a_run_are_those_of_the_run() -> None:
     assert verdict.anomalies[0].evidence == (2,)
 
 
-@pytest.mark.parametrize("value", ["made up", "stale", "from the future"])
+@pytest.mark.parametrize("value", deep_after(1, ["made up", "stale", "from the future"]))
 def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: str) -> None:
     # Crashed writes repeat five values so often that no search gets as far as the bad answer.
     shape = Shape(ops=4000, processes=5, values=5, unknown=0.02, failed=0.0)
@@ -293,6 +294,7 @@ def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: st
     assert len(anomaly.evidence) <= 3
 
 
+@pytest.mark.deep
 def test_hard_keys_in_threads_get_the_same_verdict() -> None:
     # Anomalies are ordered by key, no matter which thread finishes first.
     texts = [

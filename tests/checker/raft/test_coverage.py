@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hearsay.checker.raft.coverage import visited_states
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.trace import (
@@ -99,6 +101,7 @@ def test_the_end_of_one_fault_leaves_the_others() -> None:
     assert only_paused <= visited_states(three(*LEADS), [skewed, paused, healed])
 
 
+@pytest.mark.deep
 def test_runs_visit_many_states_and_the_same_ones_again() -> None:
     runs = [simulate(draw_plan(seed, {"time_s": 5.0})) for seed in (1, 2, 2)]
     states = [run.states() for run in runs]

@@ -115,6 +115,7 @@ def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) ->
     assert [run.verdict for run in search_runs(tmp_path / "runs")] == ["valid", "valid"]
 
 
+@pytest.mark.deep
 def test_a_cluster_is_started_here_if_asked_for(tmp_path: Path) -> None:
     file = written(
         tmp_path, 'canary = "none"\n' + SIMULATED.replace("0..2", "0").replace("[10]", "[5]")

@@ -60,9 +60,8 @@ def test_a_run_is_unharmed_only_if_nothing_else_is_amiss(
     assert run.is_unharmed == is_unharmed
 
 
-@pytest.mark.parametrize(
-    ("percent", "code"), [(50, 0), pytest.param(49, 3, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize(("percent", "code"), [(50, 0), (49, 3)])
 def test_a_fault_that_hit_nobody_is_counted_apart(tmp_path: Path, percent: int, code: int) -> None:
     for name, count in (("hits", 1), ("misses", 10**9)):
         (tmp_path / f"{name}.toml").write_text(FAULT.format(count))

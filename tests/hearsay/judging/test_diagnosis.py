@@ -30,6 +30,7 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.golden_files import GoldenFiles
+from tests.sampling import deep_after
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
 STALE = Anomaly(kind="nonlinearizable", source="s", evidence=(0, 1, 2), explanation="e")
@@ -268,10 +269,13 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
 
 @pytest.mark.parametrize(
     ("bug", "seed", "time_s", "said"),
-    [
-        ("stale-read", 2, 10.0, "a follower, which had not applied process"),
-        ("says-executed", 27, 6.0, "applied another entry"),
-    ],
+    deep_after(
+        1,
+        [
+            ("stale-read", 2, 10.0, "a follower, which had not applied process"),
+            ("says-executed", 27, 6.0, "applied another entry"),
+        ],
+    ),
 )
 def test_planted_bugs_are_diagnosed(
     tmp_path: Path, bug: str, seed: int, time_s: float, said: str

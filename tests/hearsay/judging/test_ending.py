@@ -22,6 +22,7 @@ from hearsay.judging.judge import judge
 from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
 from tests.hearsay.memory_cluster import Manners, run_in_memory
+from tests.sampling import deep_after
 
 
 def judged(history: History, workload: str, *options: str, level: str = "") -> Verdict:
@@ -179,20 +180,30 @@ def config_of(workload: str, **options: int | str) -> RunOptions:
 
 @pytest.mark.parametrize(
     "workload",
-    [
-        *("register", "set", "set-full", "list", "counter", "monotonic", "causal", "kafka"),
-        *("long-fork", "causal-reverse", "session-guarantees", "insert", "queue", "total-queue"),
-        *(
-            "multi-register",
-            "broadcast",
-            "sequential",
-            "append",
-            "wr",
-            "mini",
-            "watch",
-            "versioned-kv",
-        ),
-    ],
+    deep_after(
+        6,
+        [
+            *("register", "set", "set-full", "list", "counter", "monotonic", "causal", "kafka"),
+            *(
+                "long-fork",
+                "causal-reverse",
+                "session-guarantees",
+                "insert",
+                "queue",
+                "total-queue",
+            ),
+            *(
+                "multi-register",
+                "broadcast",
+                "sequential",
+                "append",
+                "wr",
+                "mini",
+                "watch",
+                "versioned-kv",
+            ),
+        ],
+    ),
 )
 def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str

@@ -66,6 +66,7 @@ print(run.command)
 """
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) -> None:
     command = python("-c", NOTEBOOK, tmp_path)

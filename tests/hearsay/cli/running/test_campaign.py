@@ -107,9 +107,8 @@ def check_complete(tmp_path: Path) -> None:
     assert {run.name for run in kept} == spoken_of
 
 
-@pytest.mark.parametrize(
-    "sent", [signal.SIGKILL, pytest.param(signal.SIGTERM, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("sent", [signal.SIGKILL, signal.SIGTERM])
 def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
     tmp_path: Path, sent: signal.Signals
 ) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
@@ -20,6 +22,7 @@ def stored(store: Path, bug: str | None) -> RunDirectory:
     return store_run(store, simulate(draw_plan(1, {**PLAIN, "bug": bug})))
 
 
+@pytest.mark.deep
 def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Path) -> None:
     stored(tmp_path, "stale-read")
     done = hearsay_here("shrink", "latest", "--seconds", "30", "--store", tmp_path)

@@ -86,6 +86,7 @@ def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
     assert "interrupted" in said
 
 
+@pytest.mark.deep
 def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> None:
     # Several runs may be under way when the last failure comes.
     done = hearsay(

@@ -106,6 +106,7 @@ def test_live_trials_take_over_if_no_simulated_run_fails(
     assert "after 1 trial" in done.stdout, done
 
 
+@pytest.mark.deep
 def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
     options = ("--seeds", "1", "--time", "5", "--jobs", "1", "--keep", "--store", tmp_path)
     kept = hearsay_here("simulate", *options)

@@ -155,6 +155,7 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
         assert not failure.is_in(simulate(plan).verdict_by(failure.checker, Budget()))
 
 
+@pytest.mark.deep
 def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     plan = written_down()
     end = round(plan.options.time_s * 1e9)

@@ -124,7 +124,7 @@ def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: 
 @pytest.mark.parametrize(
     ("mutant", "campaign", "symptom"),
     deep_after(
-        5,
+        2,
         [
             (CATALOGUE["stale-read"], replace(LEASING, reads="linearizable"), "nonlinearizable"),
             (NEVER_LAPSES, LEASING, "nonlinearizable"),

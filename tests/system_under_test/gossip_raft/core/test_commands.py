@@ -175,6 +175,7 @@ print([results_digest(answer.results) for answer in answers])
 """
 
 
+@pytest.mark.deep
 def test_state_and_digests_do_not_depend_on_the_hash_seed() -> None:
     first, second = (python("-c", _SCRIPT, PYTHONHASHSEED=seed) for seed in "12")
     assert first == second != ""

@@ -31,6 +31,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
 from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import parse
+from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
 
 Rule = Callable[..., Any]
@@ -258,13 +259,14 @@ def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
     return False
 
 
+@pytest.mark.deep
 def test_the_correct_rules_change_nothing_and_the_broken_ones_answer_otherwise() -> None:
     assert set(broken_rules()) == set(differing())
 
 
 @pytest.mark.parametrize(
     ("name", "way"),
-    tuple(broken_rules()),
+    deep_after(10, tuple(broken_rules())),
     ids=lambda of: of if isinstance(of, str) else of.__name__,
 )
 def test_a_broken_rule_shows_in_a_transcript(name: str, way: Rule) -> None:

@@ -214,6 +214,7 @@ async def test_a_gateway_that_cannot_start_says_why(lone: Served, tmp_path: Path
         await second.start()
 
 
+@pytest.mark.deep
 @pytest.mark.live
 async def test_one_key_is_appended_once_however_often_and_to_whom_it_comes(tmp_path: Path) -> None:
     async with live_cluster(tmp_path) as cluster, gateway_of(cluster, tmp_path) as (gateway, http):
@@ -242,6 +243,7 @@ async def test_one_key_is_appended_once_however_often_and_to_whom_it_comes(tmp_p
         assert objects[:2] == [{"n": 1}, {"n": 4}]
 
 
+@pytest.mark.deep
 @pytest.mark.live
 async def test_a_slow_commit_is_504_and_may_be_repeated_with_its_key(tmp_path: Path) -> None:
     async with (
@@ -317,6 +319,7 @@ async def test_with_tls_the_whole_way_needs_certificates(tmp_path: Path) -> None
             assert len(await written(cluster, http)) >= 1
 
 
+@pytest.mark.deep
 @pytest.mark.live
 async def test_the_log_is_a_window_that_survives_restarts_and_says_what_is_gone(
     tmp_path: Path,

@@ -65,6 +65,7 @@ async def test_a_cluster_keeps_what_it_acknowledged_when_its_leader_is_killed(
         assert last.reason == "shut down"
 
 
+@pytest.mark.deep
 async def test_a_paused_leader_is_replaced_and_comes_back(tmp_path: Path) -> None:
     async with live_cluster(tmp_path) as cluster:
         await cluster.write(Put("x", 1))
@@ -147,6 +148,7 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
         await first.start()
 
 
+@pytest.mark.deep
 async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
     node = lone(tmp_path / "n0", "127.0.0.1:0", bug="forgets-vote")
     for incarnation in (1, 2):
@@ -165,6 +167,7 @@ async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
     assert [event.term for event in events if isinstance(event, Booted)] == [0, 0]
 
 
+@pytest.mark.deep
 async def test_a_node_whose_disk_fails_stops_and_acknowledges_nothing(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, size=1) as cluster:
         for value in range(30):

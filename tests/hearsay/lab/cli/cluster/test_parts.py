@@ -36,6 +36,7 @@ def greeting(part: subprocess.Popen[str]) -> str:
     return "".join(takewhile(lambda line: "Ctrl-C" not in line, part.stdout))
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
     with ExitStack() as stack:

@@ -102,6 +102,7 @@ def node_name(pid: int) -> str | None:
     return arguments[arguments.index("--node") + 1] if "--node" in arguments else None
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_watching_goes_on_until_ctrl_c_and_a_given_configuration_is_found_in_the_data(
     tmp_path: Path,

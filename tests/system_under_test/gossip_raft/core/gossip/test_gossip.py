@@ -34,7 +34,7 @@ def settled(nodes: int, seed: int = 1, **node: int | str | None) -> WatchedClust
     return cluster
 
 
-@pytest.mark.parametrize("nodes", [3, 5])
+@pytest.mark.parametrize("nodes", deep_after(1, [3, 5]))
 @pytest.mark.parametrize("one_way", [False, True])
 def test_a_cut_link_to_the_leader_causes_no_election_and_no_standstill(
     nodes: int, one_way: bool
@@ -62,7 +62,7 @@ def test_a_dead_leader_is_replaced_within_a_few_time_outs(nodes: int) -> None:
         assert cluster.leading() != dead, f"seed {seed}"
 
 
-@pytest.mark.parametrize("nodes", [3, 5, 9])
+@pytest.mark.parametrize("nodes", deep_after(2, [3, 5, 9]))
 @pytest.mark.parametrize("fanout", [1, 2, 4])
 def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
     nodes: int, fanout: int
@@ -81,7 +81,8 @@ def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
         assert cluster.statuses()[cluster.leading()].term == term
 
 
-@pytest.mark.parametrize("seed", deep_after(1, range(3)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(3))
 def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) -> None:
     # In a chain, few nodes pull from the leader, so it hears of the others only by gossip.
     cluster = WatchedCluster(15, seed, {"fanout": 1, "children_max": 1})
@@ -107,6 +108,7 @@ def quiet_bytes(nodes: int) -> float:
     return sum(codec.encode(m).ByteSize() for m in ours)
 
 
+@pytest.mark.deep
 def test_bytes_of_a_quiet_leader_do_not_grow_with_the_square_of_the_size() -> None:
     assert quiet_bytes(20) < 3 * quiet_bytes(10)
 

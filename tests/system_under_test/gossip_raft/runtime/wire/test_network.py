@@ -154,6 +154,7 @@ async def test_replies_may_overtake_each_other(ends: tuple[End, End]) -> None:
         assert (await n0.next()).request == request
 
 
+@pytest.mark.deep
 async def test_a_question_without_answer_is_forgotten_at_its_deadline_but_a_pull_may_wait(
     ends: tuple[End, End],
 ) -> None:
