@@ -17,6 +17,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -110,11 +111,11 @@ def verdict(folder: Path, scale: float) -> Iterator[Figure]:
 
 
 def isolation(folder: Path, scale: float) -> Iterator[Figure]:
+    compile_for("edn", "wr")
     txns = round(SKEWED_TXNS * scale)
     for keys, skew in (("skewed", 1.0), ("uniform", 0.0)):
         file = write_edn(folder, skewed(txns, skew, reads=0.5))
         check = ("check", file, "--workload", "wr", "--consistency-model", "snapshot-isolation")
-        execute(*HEARSAY, *check)  # This compiles the kernels.
         yield Figure(
             what=f"snapshot isolation of {txns:,} transactions, {keys} keys",
             measured=f"{execute(*HEARSAY, *check).seconds:.1f} s",
@@ -177,7 +178,7 @@ def main(
 
 def highest_rate(folder: Path, seconds: float, *options: str) -> float:
     """Return the answers a second of a run whose clients call as fast as they can."""
-    run(folder, seconds / 5, *options)  # The compiler must not take a core from the second run.
+    compile_for("register", "cas-register")  # Or else the compiler takes a core from the run.
     return run(folder, seconds, *options).answers / seconds
 
 
@@ -205,6 +206,11 @@ async def bare_etcd_rate(folder: Path, seconds: float, calls: Iterator[Call]) ->
         ends = itertools.repeat(now_ns() + int(seconds * 1e9))
         with ThreadPoolExecutor(CONCURRENCY) as threads:
             return await asyncio.to_thread(sum, threads.map(work, nodes, ends)) / seconds
+
+
+@cache
+def compile_for(*samples: str) -> None:
+    execute(sys.executable, "-m", "hearsay.compile_kernels", *samples)
 
 
 def write_edn(folder: Path, history: History) -> Path:
