@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Final, assert_never
 
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from hearsay.histories.call import Indeterminate, Ok, answers_with
 from hearsay.histories.cluster.event import (
@@ -193,9 +193,10 @@ class _Pairing:
         elif type(outcome) is Indeterminate:
             # A copy, since the very object ``UNFINISHED`` marks the ops in progress.
             time, outcome = FOREVER, replace(outcome)
-        self.ops[number] = self.last_ops[process] = replace(
-            op, outcome=outcome, completed=time, node=event.node
-        )
+        # Nobody else holds the op yet, and a copy would take longer.
+        force_setattr(op, "outcome", outcome)
+        force_setattr(op, "completed", time)
+        force_setattr(op, "node", event.node)
 
     def _fault_ended(self, event: FaultEnded) -> None:
         began = self.faults_began.get(event.fault)

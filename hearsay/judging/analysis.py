@@ -10,7 +10,7 @@ from hearsay.checker.base import Budget, Checker
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.errors import BadInput
-from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.event import Event, without_calls
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
@@ -73,16 +73,17 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     journal = read_journal(run.journal)
     history = history_of(journal)
     inspector = inspect_run(run, record, journal.events, history)
+    besides_calls = without_calls(journal.events)
     written = traces_of_run(run, record, journal.events)
     traces = {**written.events(), **ask(inspector.traces, kind=Mapping, each=Sequence)}
     warnings = list(map(str, ask(inspector.warnings, kind=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
-    warnings += [*written.warnings, *shortfalls(record, journal.events, history)]
+    warnings += [*written.warnings, *shortfalls(record, besides_calls, history)]
     # This check takes linear time, so it comes before the searches that may use up the budget.
-    invariants = judge_invariants(run, journal.events, written, budget)
+    invariants = judge_invariants(run, besides_calls, written, budget)
     verdicts = judge_all({each.name: each for each in checkers}, history, budget)
-    checks = checks_of_journal(journal.events, history, traces)
+    checks = checks_of_journal(besides_calls, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= invariants
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:

@@ -9,7 +9,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import Source, check_invariants
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Verdict
-from hearsay.histories.cluster.event import Event, without_calls
+from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import read_polls
 from hearsay.judging.judge import run_guarded
 from hearsay.judging.traces import NodeTraces
@@ -25,6 +25,6 @@ def judge_invariants(
     """
     sources: list[Source] = [partial(traces.record, deadline=budget.deadline)]
     if run.polls.exists():
-        sources.append(partial(record_polls, list(read_polls(run.polls)), without_calls(events)))
+        sources.append(partial(record_polls, list(read_polls(run.polls)), events))
     verdict = run_guarded(partial(check_invariants, sources))
     return {} if verdict is None else {"raft": verdict}

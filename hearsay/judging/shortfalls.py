@@ -87,19 +87,18 @@ def _missed_rate(options: RunOptions, made: int, seconds: float) -> Iterator[str
 def _silent_nodes(
     options: RunOptions, calls: Sequence[Op], undisturbed: Sequence[Op]
 ) -> Iterator[str]:
-    asked = Counter(map(attrgetter("node"), calls))
-    answered = {call.node for call in calls if isinstance(call.outcome, Ok)}
-    unexcused = {call.node for call in undisturbed}
     for node in (f"n{number}" for number in range(options.nodes)):
-        if node in unexcused - answered:
-            ends = (call.outcome for call in calls if call.node == node)
+        if any(call.node == node and isinstance(call.outcome, Ok) for call in calls):
+            continue
+        ends = [call.outcome for call in calls if call.node == node]
+        if any(call.node == node for call in undisturbed):
             reasons = Counter(end.reason for end in ends if not isinstance(end, Ok))
             yield (
                 f"{node} answered nothing:"
-                f" none of its {format_count(asked[node], 'call')} succeeded"
+                f" none of its {format_count(len(ends), 'call')} succeeded"
                 f" (most often: {reasons.most_common(1)[0][0]})"
             )
-        elif not asked[node] and options.concurrency < options.nodes:
+        elif not ends and options.concurrency < options.nodes:
             yield f"{node} answered nothing: no client asked it; raise --concurrency"
 
 
