@@ -244,10 +244,10 @@ def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:
 
 def encode_event(event: Event | NodeEvent) -> bytes:
     """Return the line for ``event`` in a journal or trace, without its newline."""
-    if isinstance(event, Invoked):
+    if type(event) is Invoked:
         if (call := to_json(event.call)) is not event.call:
             event = replace(event, call=call)
-    elif isinstance(event, Completed) and (outcome := to_json(event.outcome)) is not event.outcome:
+    elif type(event) is Completed and (outcome := to_json(event.outcome)) is not event.outcome:
         event = replace(event, outcome=outcome)
     return _ENCODER.encode(event)
 

@@ -154,13 +154,10 @@ class KeyedCalls(Struct, frozen=True):
             return PENDING, self
         number, draws = draw(self.draws)
         start = pick(self.workload.key_distribution, len(self.keys), number & _LOW)
-        for step in range(len(self.keys)):
-            at = (start + step) % len(self.keys)
-            if self.keys[at].in_flight < self.workload.concurrency_per_key_max:
-                break
-        else:
-            return PENDING, self
-        key = self.keys[at]
+        at, in_flight_max = start, self.workload.concurrency_per_key_max
+        while (key := self.keys[at]).in_flight >= in_flight_max:
+            if (at := (at + 1) % len(self.keys)) == start:
+                return PENDING, self
         call = self.workload.call(key, context.free[0], number >> 32)
         after = Key(key.name, key.calls + 1, key.in_flight + 1, key.observed)
         return Invoke(context.free[0], call), self._with(at, after, draws)
@@ -240,14 +237,14 @@ def _observed(completion: Completion, key: Key) -> Scalar:
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
         return key.observed
-    match completion.call:
+    match call := completion.call:
         case Read():
             seen = outcome.values[0]
-        case Write(value=value):
-            seen = value
-        case CompareAndSet(expected=expected, replacement=replacement):
+        case Write():
+            seen = call.value
+        case CompareAndSet():
             held = outcome.values[0]
-            seen = replacement if held == expected else held
+            seen = call.replacement if held == call.expected else held
         case Put(version=version):
             seen = version + 1  # A lower bound if the put named an outdated version.
         case Txn(micro=(Send(), *_)):

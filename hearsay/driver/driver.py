@@ -566,23 +566,23 @@ class Driver:
         return step, after
 
     def _dispatch(self, invoke: Invoke) -> None:
-        self._free.remove(invoke.process)
+        process, call = invoke.process, invoke.call
+        self._free.remove(process)
         if not self._free:
             self._all_busy_since = self._now
         deadline = Nanos(self._now + self._options.operation_timeout)
-        self._in_flight.add(invoke.process, CallInFlight(self._op, invoke.call, deadline))
-        self._calls.append(invoke.call)
-        self._journal(
-            Invoked(time=self._now, op=self._op, process=invoke.process, call=invoke.call)
-        )
-        self._effects.append(Dispatch(invoke.process, invoke.call))
+        self._in_flight.add(process, CallInFlight(self._op, call, deadline))
+        self._calls.append(call)
+        invoked = Invoked(time=self._now, op=self._op, process=process, call=call)
+        self._effects += WriteEvent(invoked), Dispatch(process, call)
         self._op += 1
 
     def _end(self, process: ProcessId, waiting: CallInFlight, outcome: Outcome) -> None:
         del self._in_flight[process]
         if not self._free:
             self._all_busy += self._now - self._all_busy_since
-        self._journal(Completed(time=self._now, op=waiting.op, process=process, outcome=outcome))
+        completed = Completed(time=self._now, op=waiting.op, process=process, outcome=outcome)
+        self._effects.append(WriteEvent(completed))
         if isinstance(outcome, Indeterminate) or self._has_served(process):
             self._replace(process)
         else:

@@ -170,7 +170,7 @@ class LiveRun:
         for effect in effects:
             match effect:
                 case WriteEvent():
-                    if isinstance(event := effect.event, Completed):
+                    if type(event := effect.event) is Completed:
                         event = replace(event, node=self._clients[event.process].asked)
                     events.append(event)
                 case Dispatch():

@@ -227,13 +227,11 @@ class RoutedClient(OperationClient):
         """
         if not self._clients and self._unfinished:
             self._clients = self._unfinished.pop(0)
-        self._chosen = self._choose()
-        if self._chosen not in self._clients:
-            node = self._nodes[self._chosen]
-            self._clients[self._chosen] = GuardedClient(self._system, node)
-        client = self._clients[self._chosen]
-        if not client.connected and self._chosen not in self._serving:
-            done(Failed(f"no connection: {self._chosen} is down"), monotonic_ns())
+        self._chosen = name = self._choose()
+        if (client := self._clients.get(name)) is None:
+            client = self._clients[name] = GuardedClient(self._system, self._nodes[name])
+        if name not in self._serving and not client.connected:
+            done(Failed(f"no connection: {name} is down"), monotonic_ns())
         else:
             client.send(call, done)
 

@@ -39,8 +39,10 @@ class SentOddities:
 
     def add_those_of(self, call: Call) -> None:
         if isinstance(call, Struct):  # Most calls have only a key like "k1", and integers.
-            key, *parts = astuple(call)
-            if type(key) is str and not key.isdecimal() and PLAIN.issuperset(map(type, parts)):
+            for part in astuple(call):
+                if type(part) not in PLAIN and (type(part) is not str or part.isdecimal()):
+                    break
+            else:
                 return
         for oddity, _ in oddities_in((call,)):
             self._flags[_PLACES[oddity]] = 1
