@@ -46,6 +46,10 @@ class Affinity:
         if getattr(self._thread, "cores", self._all) is not (cores := self._cores):
             self._thread.cores = cores
             _confine(cores)
+            # A thread that is woken must not push its waker off the core: that still has the GIL.
+            policy = os.SCHED_OTHER if cores is self._all else os.SCHED_BATCH
+            with suppress(OSError):
+                os.sched_setscheduler(0, policy, os.sched_param(0))
 
     def apply_while_waiting(self, loop: asyncio.AbstractEventLoop) -> None:
         """Confine the thread of ``loop`` only while it sleeps: no node that it starts inherits."""

@@ -13,7 +13,7 @@ Item = TypeVarTuple("Item")
 
 
 class Mailbox(Generic[*Item]):
-    """Has ``loop`` call ``receive`` with each item that any thread posts, in order.
+    """Has ``loop`` call ``receive`` with each item that any thread leaves, in order.
 
     Waking a loop costs more than a whole call, so it is woken once for all items that are waiting.
     """
