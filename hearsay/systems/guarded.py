@@ -281,7 +281,7 @@ class GuardedSystem:
         if inspect.iscoroutinefunction(function):
             return self._loop.start
         thread.start()
-        return partial(self._loop.relay_to, thread)
+        return partial(self._loop.start_in_turn, thread)
 
     async def _run(
         self,

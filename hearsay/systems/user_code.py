@@ -25,7 +25,7 @@ from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.affinity import Affinity
 from hearsay.systems.hosts.host import Host, follow_tasks, on, stay_on
 from hearsay.systems.mailbox import Mailbox
-from hearsay.systems.relay import Relay
+from hearsay.systems.wake_chain import WakeChain
 from hearsay.wall_clock import monotonic_ns, pause
 
 BLOCKED_MAX_S: Final = 5.0
@@ -137,7 +137,7 @@ class UserLoop:
         """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
         self._jobs = Mailbox(self._loop, self._begin)
         self._answers = Mailbox(asyncio.get_running_loop(), Job.end)
-        self._relay = Relay(self._answers.deliver)
+        self._chain = WakeChain(self._answers.deliver)
         self._affinity = Affinity()
         self._affinity.apply_while_waiting(self._loop)
         self._affinity.apply_while_waiting(asyncio.get_running_loop())
@@ -153,9 +153,9 @@ class UserLoop:
         thread.submit(partial(self._call, job))
         thread.start()
 
-    def relay_to(self, thread: UserThread, job: Job) -> None:
+    def start_in_turn(self, thread: UserThread, job: Job) -> None:
         """Do as ``start_in`` for one of many calls; it is lost if ``thread`` closes first."""
-        self._relay.add(partial(thread.submit, partial(self._call_in_turn, job)))
+        self._chain.add(partial(thread.submit, partial(self._call_in_turn, job)))
 
     async def wait_until_blocked(self) -> str:
         """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
@@ -185,9 +185,9 @@ class UserLoop:
 
     def _call_in_turn(self, job: Job) -> None:
         self._affinity.apply()
-        self._relay.pass_on()
+        self._chain.pass_on()
         if not job.is_cancelled:  # The client may be closed by now.
-            self._call(job, self._relay.waiting)
+            self._call(job, self._chain.waiting)
 
     def _call(self, job: Job, followers: Sized = ()) -> None:
         try:
@@ -205,7 +205,9 @@ class UserLoop:
                 self._jobs.wake()
         else:
             self._answers.leave(job, answer, monotonic_ns())
-            if not followers:  # Else the last of the batch, or the relay, fetches all answers.
+            if (
+                not followers
+            ):  # Else the last of the batch, or the chain's timer, fetches all answers.
                 self._answers.wake()
 
     def _begin(self, job: Job) -> None:

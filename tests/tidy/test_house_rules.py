@@ -47,6 +47,8 @@ EXEMPT = {
     ("hearsay/wall_clock.py", "time.monotonic_ns"): "it is the harness's clock",
     ("hearsay/wall_clock.py", "datetime.now"): "names run directories",
     ("hearsay/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
+    ("hearsay/systems/channel.py", "pickle.loads"): "it comes from a fork of this process",
+    ("hearsay/systems/client_processes.py", "pickle.loads"): "it comes from the parent process",
 }
 # Files in these folders are self-contained, like a user's, so they may repeat class names.
 MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "examples/", "hearsay/systems/bundled/")

@@ -15,7 +15,7 @@ STALL_MAX_S: Final = 0.002
 """The longest that a client which blocks can delay the news of another's answer."""
 
 
-class Relay:
+class WakeChain:
     """Starts a batch of calls in a chain: each thread wakes the next *before* its own call."""
 
     def __init__(self, collect: Callable[[], None]) -> None:
