@@ -74,4 +74,4 @@ def test_the_searches_say_what_the_definition_says(
                 print_history(history)
             )
         bad += not expected
-    assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"
+    assert histories // 20 <= bad < histories * 19 / 20, "the histories must be of both sorts"

@@ -116,7 +116,9 @@ def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int
     rng = random.Random(f"stuck {name}")
     shape = Shape(ops=20, processes=4, unknown=0.05)
     counterexample = 0
-    for _ in range(histories // 3):
+    for number in range(histories // 3 + 20):
+        if number >= histories // 3 and counterexample:
+            break
         history = random_history(rng, shape, vocabulary, model, 0.05)
         slow = search(history.ops, model, Budget(), looks_ahead=False)
         fast = search_window(history.ops, model, Budget(), looks_ahead=False)

@@ -75,7 +75,7 @@ def is_sequential(ops: Sequence[Op], model: Model[Any]) -> bool:
 def test_sequential_consistency_is_that_of_the_definition(histories: int) -> None:
     rng = random.Random(31)
     of_each_sort = [0, 0]
-    for number in range(histories // 2):
+    for number in range(max(30, histories // 2)):
         make = (spoiled_history, nonsense_history)[number % 2]
         history = make(rng, Shape(ops=6, processes=2, keys=2))
         if not any(isinstance(op.outcome, Ok) for op in history.ops):
@@ -133,7 +133,7 @@ def may_have_seen(ops: Sequence[Op], read: Op) -> bool:
 def test_regularity_is_that_of_the_definition(make: Any, histories: int) -> None:
     rng = random.Random(make.__name__)
     of_each_sort = [0, 0]
-    for number in range(histories):
+    for number in range(max(60, histories)):
         history = make(rng, Shape(ops=10, values=(None, 2)[number % 2], processes=3))
         reads = [
             op

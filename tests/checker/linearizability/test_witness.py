@@ -44,7 +44,7 @@ def test_a_bad_history_has_no_witness(name: str, histories: int) -> None:
     model = vocabulary.model(name)
     rng = random.Random(f"no witness {name}")
     bad = 0
-    for _ in range(histories // 5):
+    for _ in range(max(12, histories // 5)):
         history = random_history(rng, Shape(ops=8), vocabulary, model, 0.5)
         is_bad = isinstance(check(history, model), Invalid)
         bad += is_bad

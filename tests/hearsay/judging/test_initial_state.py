@@ -141,7 +141,9 @@ def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, historie
     functions = CODECS[name].vocabulary.functions | CODECS[name].vocabulary.steps
     sequential = WeakerChecker(model, Condition.SEQUENTIAL)
     refuted = 0
-    for _ in range(histories // 2):
+    for number in range(histories // 2 + 30):
+        if number >= histories // 2 and (refuted or name in NEVER_REFUTED):
+            break
         shape = Shape(ops=5, processes=3, unknown=0.2)
         history = random_history(rng, shape, VOCABULARIES[name], model, rng.choice((0.3, 0.9)))
         keys = sorted({key for op in history.ops for key in objects_of(op.call)})
