@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
-from types import FunctionType
+from types import FrameType, FunctionType
 from typing import Any, Final, TypeVar, cast
 
 import numpy as np
@@ -38,6 +38,8 @@ _BYTES_PER_LINE: Final = 1_000
 """Copying so many bytes of a kernel's arguments counts as interpreting one line."""
 _LINES_PER_CALL: Final = 1_000
 """Beginning to interpret a kernel counts as so many lines."""
+_PLAIN: Final = "__plain__"
+"""A global name that only interpreted kernels have."""
 _TURN_SECONDS: Final = 60.0
 """How long to wait for another process that compiles the same kernel; it may have been stopped."""
 
@@ -88,10 +90,14 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
                 raise _TooLong
             return count
 
+        def enter(frame: FrameType, *_: object) -> Any:
+            # Finalizers and signal handlers run in between, and must not be interrupted.
+            return count if _PLAIN in frame.f_globals else None
+
         function, tracer = _plain(self.py_func), sys.gettrace()
         # Machine integers wrap around, where numpy warns and Python's own do not fit.
         with np.errstate(over="ignore"), suppress(_TooLong, OverflowError):
-            sys.settrace(count)
+            sys.settrace(enter)
             try:
                 result = function(*args)
             finally:
@@ -162,7 +168,7 @@ def _as_compiled(result: object) -> object:
 @cache
 def _plain(function: FunctionType) -> FunctionType:
     """Return a copy of ``function`` that calls other kernels as plain Python, too."""
-    names = dict(function.__globals__)
+    names = {**function.__globals__, _PLAIN: True}
     for name in function.__code__.co_names:
         if isinstance(callee := names.get(name), Dispatcher):
             names[name] = _plain(callee.py_func)

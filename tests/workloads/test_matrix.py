@@ -125,7 +125,7 @@ By default only one workload runs for each kind; the other pairs need ``pytest -
 """
 
 
-@pytest.mark.parametrize(("workload", "kind"), deep_after(10, PAIRS))
+@pytest.mark.parametrize(("workload", "kind"), PAIRS)
 def test_a_correct_cluster_passes_whatever_is_asked_of_it_and_goes_wrong(
     workload: str, kind: str
 ) -> None:
