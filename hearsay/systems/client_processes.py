@@ -173,8 +173,8 @@ class _Child:
                 return
         self._kill()
         self._system.blame(
-            f"a process of your clients stood still for {SILENCE_MAX_S:g} s; does a C extension"
-            " keep the GIL, or does a method block in spite of never_blocks?"
+            f"a process of your clients stood still for {SILENCE_MAX_S:g} s; perhaps a C extension"
+            " keeps the GIL, or a method blocks in spite of never_blocks"
         )
 
     def _has_ended(self) -> bool:
