@@ -44,6 +44,7 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
     text_of,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.machine import CLOCK_CONDITIONS
 from hearsay.system_under_test.names import NodeId
@@ -54,9 +55,9 @@ from hearsay.wall_clock import deadline_after, pause
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
 SHARING_RATE_MIN_HZ: Final = 500
-"""From this rate on, processes share connections, so that their calls travel in batches.
+"""From this rate on, processes share connections and ``Redirects``, which saves most messages.
 
-Below it, each has its own, so that faults of connections have more to hit.
+Below it, each process is on its own, so that faults have more to hit.
 """
 
 
@@ -87,6 +88,7 @@ class GossipRaft(System):
         self._connections: Connections | None = None
         # The fault "crowd" needs many connections to refuse.
         self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
+        self._redirects = Redirects() if self._shares else None
         self._closing = AsyncExitStack()
         self._hurt: set[str] = set()
         """The nodes whose data were lost or damaged, and which have not answered since."""
@@ -143,6 +145,7 @@ class GossipRaft(System):
             session_timeouts(self._options),
             policy=self._policy,
             witness=self._client_log.record_attempt,
+            redirects=self._redirects,
         )
         return SessionClient(session, node.workload, Consistency(self._options.reads))
 

@@ -36,6 +36,7 @@ from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireRequest
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import MESSAGE_BYTES_MAX, Peer
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -158,8 +159,10 @@ class SessionRunner:
         *,
         acknowledge_to: str | None = None,
         witness: Witness | None = None,
+        redirects: Redirects | None = None,
     ) -> None:
         self.session: Final = session
+        self._redirects = redirects
         self._witness = witness
         self._connections = connections
         self._timeouts = timeouts
@@ -215,12 +218,15 @@ class SessionRunner:
 
     def _obey(self, effects: tuple[SessionEffect, ...]) -> None:
         too_late: Message | None = None
+        recalled: Message | None = None
         now = self._clock.now()
         for effect in effects:
             match effect:
                 case Transmit(message=message) if now + SEND_MARGIN > self._deadline:
                     too_late = message
                 case Transmit(message=message):
+                    if self._redirects and (recalled := self._redirects.recall(message, now)):
+                        continue
                     self._asked = message
                     sent = asyncio.get_running_loop().create_task(self._transmit(message))
                     self._sent.add(sent)
@@ -234,6 +240,8 @@ class SessionRunner:
                     assert_never(effect)
         if too_late is not None:
             self._obey(self.session.undelivered(too_late.request, now))
+        if recalled is not None:
+            self._obey(self.session.receive(recalled, now))
 
     async def _transmit(self, message: Message) -> None:
         if self._acknowledge_to is not None and isinstance(message.body, PutEntries):
@@ -257,6 +265,8 @@ class SessionRunner:
         else:
             self._obey(self.session.receive(answer, self._clock.now()))
         finally:
+            if self._redirects is not None:
+                self._redirects.record(message, came, self._clock.now())
             if self._witness is not None:
                 self._witness(message, sent, self._clock.now(), came)
 
@@ -276,13 +286,16 @@ class GrpcClient:
         *,
         policy: ClientPolicy = CAREFUL,
         witness: Witness | None = None,
+        redirects: Redirects | None = None,
     ) -> None:
         """Prepare the client without connecting; it will try the node ``contact`` first."""
         timeouts = SessionTimeouts() if timeouts is None else timeouts
         self._connections = connections
         connections.users.add(self)
         session = ClientSession(client, self._connections.nodes, contact, timeouts, policy)
-        self._runner = SessionRunner(session, self._connections, timeouts, witness=witness)
+        self._runner = SessionRunner(
+            session, connections, timeouts, witness=witness, redirects=redirects
+        )
 
     @property
     def dead(self) -> bool:

@@ -1,0 +1,70 @@
+"""A follower's answer is recalled for a moment, for requests of one kind."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Consistency,
+    Message,
+    NotLeader,
+    ReadKeys,
+)
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId
+from hearsay.system_under_test.gossip_raft.runtime.wire import redirects
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import REMEMBERED_NS, Redirects
+from hearsay.system_under_test.names import Nanos, NodeId
+from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
+    N0,
+    PATIENCE,
+    QUESTION,
+    RESULTS,
+    WRITE,
+    FakeNode,
+)
+
+N1, START = NodeId("n1"), Nanos(0)
+REDIRECT = replace(QUESTION, source=N0, target="c", body=NotLeader(N1))
+
+
+@pytest.fixture
+def known() -> Redirects:
+    made = Redirects()
+    made.record(QUESTION, REDIRECT, START)
+    return made
+
+
+def test_an_answer_stands_only_for_its_node_and_kind_of_request(known: Redirects) -> None:
+    other = replace(QUESTION, source="d", request=RequestId(9))
+    assert known.recall(other, START) == replace(REDIRECT, target="d", request=RequestId(9))
+    assert known.recall(replace(other, target=N1), START) is None
+    read = replace(other, body=ReadKeys(("x",), Consistency.LINEARIZABLE))
+    assert known.recall(read, START) is None
+    known.record(read, REDIRECT, START)
+    assert known.recall(replace(other, body=ReadKeys(("x",), Consistency.LOCAL)), START) is None
+
+
+def test_one_request_is_sent_when_the_answer_is_old(known: Redirects) -> None:
+    assert [known.recall(QUESTION, REMEMBERED_NS) for _ in range(2)] == [None, REDIRECT]
+
+
+@pytest.mark.parametrize(
+    "came", [replace(REDIRECT, body=RESULTS), replace(REDIRECT, body=NotLeader(None)), "broke"]
+)
+def test_any_other_answer_ends_the_redirect(known: Redirects, came: Message | str) -> None:
+    known.record(QUESTION, came, START)
+    assert known.recall(QUESTION, START) is None
+
+
+async def test_a_client_spares_the_follower(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(redirects, "REMEMBERED_NS", 10**12)
+    async with FakeNode(NotLeader(N1)).serving() as follower, FakeNode(RESULTS).serving() as leader:
+        connections = Connections({N0: follower.address, N1: leader.address}, "test")
+        client = GrpcClient(ClientId("c"), connections, N0, PATIENCE, redirects=Redirects())
+        endings = [await client.call(WRITE) for _ in range(3)]
+        await client.close()
+    assert endings == [CallAnswered(RESULTS)] * 3
+    assert (len(follower.asked), len(leader.asked)) == (1, 3)
