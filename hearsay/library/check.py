@@ -35,6 +35,7 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.in_memory import are_entries, read_items
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
 from hearsay.histories.formats.times import UNTIMED, unit_note
+from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.histories.time_units import UNITS
@@ -194,7 +195,7 @@ def check(
         if asked.model is None and asked.workload is None:
             asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
         source = run.journal
-    if isinstance(source, Path) and source.is_dir():
+    if isinstance(source, Path) and traces_in(source):
         from hearsay.library.check_traces import judge_traces
 
         if asked != NOTHING_ASKED or format in FORMATS or time_unit or rename or draw:

@@ -6,7 +6,7 @@ import asyncio
 import resource
 import signal
 import threading
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, ExitStack
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -96,16 +96,19 @@ async def run_live(
     )
     stopper: StopOnViolation | None = None
     _allow_many_connections()
+    ports = ExitStack()
     try:
         running = _system(options, chosen, schedule, run, system, clock=clock)
+        ports.callback(running.release_ports)
         running.guarded.shapes = shapes_of(chosen.answers)
         running.polling.on_poll = partial(append_poll, run.polls)
         running.polling.next_fault = driver.next_fault
-        await _check_supported(schedule, running)
-        opening = opening_of(options, schedule)
-        with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
-            for line in left_out(options):
-                journal.write(Note(time=Nanos(0), text=line))
+        check_supported((step.fault for step in schedule.steps), running)
+        with (
+            JournalWriter(run.journal, opening_of(options, schedule)) as journal,
+            LoopErrors() as errors,
+        ):
+            journal.write(*(Note(time=Nanos(0), text=line) for line in left_out(options)))
             async with AsyncExitStack() as stopping, errors.cancelling():
                 observer = Observer(running, run.observations, clock.now)
                 await stopping.enter_async_context(observer.watching_nodes())
@@ -125,15 +128,11 @@ async def run_live(
                 )
                 if monitor is not None:
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
-                running.guarded.on_wrong = live.interrupt
-                running.on_note = live.note
-                running.on_alarm = live.log_alarmed
-                awaited = {type(step.when) for step in schedule.steps if step.when is not None}
-                running.events.begin(awaited, live.notice)
+                _report_to(live, running, schedule)
                 problem = await _interruptible(live)
                 await running.polling.catch_up()
-                for complaint in running.polling.complaints():
-                    journal.write(Note(time=clock.now(), text=complaint))
+                complaints = running.polling.complaints()
+                journal.write(*(Note(time=clock.now(), text=each) for each in complaints))
         running.guarded.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
@@ -141,23 +140,23 @@ async def run_live(
         raise BadInput(f"--system: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
+    finally:
+        ports.close()
     seal(run)
-    if driver.mistake is not None:
-        raise driver.mistake
-    if stopper is not None and stopper.mistake is not None:
-        raise stopper.mistake
+    if mistake := driver.mistake or (stopper and stopper.mistake):
+        raise mistake
     if running.guarded.wrong is not None:
         return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
 
-async def _check_supported(schedule: Schedule, system: SystemRunner) -> None:
-    try:
-        check_supported((step.fault for step in schedule.steps), system)
-    except UnsupportedFault as error:
-        # The system holds ports and files even before ``__aenter__``.
-        await system.__aexit__(None, None, None)
-        raise BadInput(f"--faults: {error}") from error
+def _report_to(live: LiveRun, running: SystemRunner, schedule: Schedule) -> None:
+    """Let ``live`` learn of what happens at the nodes from now on."""
+    running.guarded.on_wrong = live.interrupt
+    running.on_note = live.note
+    running.on_alarm = live.log_alarmed
+    awaited = {type(step.when) for step in schedule.steps if step.when is not None}
+    running.events.begin(awaited, live.notice)
 
 
 async def _await_first_settling(

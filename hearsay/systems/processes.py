@@ -214,7 +214,11 @@ class SystemRunner(Linked, Machines, Operator):
                 supply.close()
             await self.guarded.close()
             self._logging.close()
-            self._network.close()
+            self.release_ports()
+
+    def release_ports(self) -> None:
+        """Close the ports, which are held even if the nodes never start; this may be repeated."""
+        self._network.close()
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         if self._firewall.handles(links, condition):

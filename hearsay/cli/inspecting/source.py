@@ -12,6 +12,7 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.formats.read import opening_of, read_history
+from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
@@ -53,7 +54,7 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         HistoryError: The file, the journal or a trace is malformed.
     """
     if (path := history_file(target, store)) is not None:
-        if path.is_dir():
+        if traces_in(path):
             raise BadInput(f"{path} holds no history, but traces; try: hearsay check {path}")
         reading = read_history(path, form_of(opening_of(path)))
         return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)

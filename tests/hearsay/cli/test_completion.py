@@ -47,8 +47,8 @@ def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -
 
 TEXTS = (str, str | None, list[str] | None)
 OPEN_ENDED = {
-    *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--option", "--out"),
-    *("--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
+    *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--node", "--option"),
+    *("--out", "--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
     *("--text", "--then", "--until", "--who"),
 }
 """The options whose argument is free text, not one of a fixed set of names."""

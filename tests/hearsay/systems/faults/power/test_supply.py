@@ -238,11 +238,12 @@ def test_nothing_is_lost_if_a_process_hides_its_syncs(
 
 
 def test_nothing_is_left_behind(tmp_path: Path) -> None:
-    before = set(Path("/proc/self/fd").iterdir())
     with machine_in(tmp_path, syncs_directories=True) as machine:
         machine.run("synced('a', b'A'); new('old')")
         assert [path.name for path in tmp_path.iterdir()] == ["n0"]
-    assert set(Path("/proc/self/fd").iterdir()) <= before
+    # Other tests' threads may open and close files meanwhile, but not in this directory.
+    held = [os.path.realpath(link) for link in Path("/proc/self/fd").iterdir()]
+    assert not [name for name in held if name.startswith(str(tmp_path.resolve()))]
 
 
 _TREE = "mkdir('d'); mkdir('e'); synced('d/a', b'A'); sync(); "
