@@ -10,8 +10,8 @@ Numba has no public means for this; tests/hearsay/test_compiler.py checks the pr
 from __future__ import annotations
 
 import fcntl
+import select
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -144,7 +144,7 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
                 with suppress(BlockingIOError):
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break
-                time.sleep(0.05)
+                select.select([], [], [], 0.05)
             else:
                 self._cache.disable()
             yield
