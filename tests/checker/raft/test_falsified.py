@@ -49,11 +49,13 @@ def falsify_each(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
     return places
 
 
+@pytest.mark.deep
 def test_the_true_traces_are_valid(runs: tuple[Run, ...]) -> None:
     for run in runs:
         assert isinstance(check_traces(run.traces, budget=Budget()), Valid)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("says", LIES)
 def test_a_lie_is_found(says: str, runs: tuple[Run, ...]) -> None:
     rule = LIES[says].rule
@@ -64,6 +66,7 @@ def test_a_lie_is_found(says: str, runs: tuple[Run, ...]) -> None:
         assert anomaly.at >= falsified.true.at
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("says", UNSEEN)
 def test_a_lie_that_no_invariant_can_see_passes(says: str, runs: tuple[Run, ...]) -> None:
     for falsified in falsify_each(says, runs):
@@ -71,6 +74,7 @@ def test_a_lie_that_no_invariant_can_see_passes(says: str, runs: tuple[Run, ...]
         assert isinstance(verdict, Valid), "it is seen now: move it from unseen_lies.py to lies.py"
 
 
+@pytest.mark.deep
 def test_there_is_a_lie_about_every_field_of_every_event(runs: tuple[Run, ...]) -> None:
     missing = {
         (kind.__name__, field)

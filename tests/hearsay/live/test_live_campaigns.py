@@ -130,6 +130,7 @@ def test_ctrl_c_heals_stops_and_still_judges_what_was_recorded(tmp_path: Path) -
     assert run.report.exists()
 
 
+@pytest.mark.deep
 def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked(
     tmp_path: Path,
 ) -> None:

@@ -66,6 +66,7 @@ def test_correct_nodes_have_no_failing_future(futures: int) -> None:
         assert isinstance(verdict, Valid), f"seed {seed}"
 
 
+@pytest.mark.deep
 def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
     plan = draw_plan(2, {**SMALL, "bug": "minority-commit"})
     assert isinstance(simulate(plan).verdict(Budget()), Valid)

@@ -34,6 +34,7 @@ class NobodyLeads(Rules):
 NOBODY_LEADS = Mutant(name="nobody-leads", summary="", breaks=(), rules=NobodyLeads)
 
 
+@pytest.mark.deep
 def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_planted() -> None:
     first, second = (
         json.loads(python("-m", "tests.hearsay.lab.simulated.determinism", PYTHONHASHSEED=seed))

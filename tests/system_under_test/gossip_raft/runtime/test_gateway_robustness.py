@@ -275,6 +275,7 @@ async def test_a_slow_commit_is_504_and_may_be_repeated_with_its_key(tmp_path: P
         assert sorted(json.dumps(o) for o in objects) == [f'{{"n": {n}}}' for n in range(3)]
 
 
+@pytest.mark.deep
 @pytest.mark.live
 async def test_without_a_majority_nothing_is_executed_and_503_says_so(tmp_path: Path) -> None:
     async with (

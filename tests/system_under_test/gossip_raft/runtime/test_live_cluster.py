@@ -125,6 +125,7 @@ def lone(directory: Path, address: str, **changes: Any) -> NodeProcess:
     return NodeProcess("test", replace(spec, **changes), lambda death: pytest.fail(str(death)))
 
 
+@pytest.mark.deep
 async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     port = ReservedPort()
     first = lone(tmp_path / "first", port.address)

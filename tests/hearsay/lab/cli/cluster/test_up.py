@@ -66,6 +66,7 @@ def roles(data: Path) -> dict[str, str | None]:
     return {node: status and status["role"] for node, status in nodes.items()}
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_a_cluster_with_tls_is_used_looked_at_and_stopped(tmp_path: Path) -> None:
     data = tmp_path / "data"
