@@ -161,20 +161,23 @@ def _fractured_read() -> History:
 
 
 def _out_of_order() -> History:
-    """Return a serializable history whose transactions do not complete in their serial order."""
+    """Return a serializable history whose transactions complete in a shuffled order.
+
+    The search for an order meets so many conflicts that it resorts to deduction.
+    """
     held: dict[str, int] = {}
     ops = []
     for index in range(BLIND):
-        read, written = f"k{index % 5}", f"k{index * index % 7}"
-        outcome, held[written] = Ok((held.get(read),)), index
+        read, written = (f"k{index % 5}", f"k{index % 7}"), f"k{index % 3}"
+        outcome, held[written] = Ok(tuple(map(held.get, read))), index
         ops.append(
             Op(
                 index=index,
                 process=ProcessId(index),
-                call=Txn("", (Read(read), Write(written, index))),
+                call=Txn("", (*map(Read, read), Write(written, index))),
                 outcome=outcome,
                 invoked=Nanos(0),
-                completed=Nanos(1 + index + index * 7 % 10),
+                completed=Nanos(1 + index * 37 % BLIND),
             )
         )
     return History.of(ops)
