@@ -160,9 +160,10 @@ class Clocks:
     ) -> None:
         self._accesses = accesses
         self._chains = chains
+        self._dst = dst
         self._run = run
-        out = adjacency(accesses.txns, src, run)
-        self.sequence = sorted_forward(accesses.txns, out, dst, run)
+        self._out = adjacency(accesses.txns, src, run)
+        self.sequence = sorted_forward(accesses.txns, self._out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
         """Yield the vector clocks in blocks of columns, as (index of first column, block)."""
@@ -171,8 +172,7 @@ class Clocks:
         for first in range(0, chains.count, width):
             clock = np.zeros((accesses.txns, min(width, chains.count - first)), dtype=np.int32)
             self._run.advance_clocks(
-                *(self.sequence, chains.previous),
-                *(accesses.writer, accesses.read_from, accesses.read),
+                *(self.sequence, self._out.start, self._out.order, self._dst),
                 *(chains.chain, chains.place, first, clock),
             )
             yield first, clock

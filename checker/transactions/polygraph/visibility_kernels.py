@@ -79,10 +79,9 @@ def link_chains(
 
 def advance_clocks(
     sequence: Array,
-    previous: Array,
-    writer: Array,
-    read_from: Array,
-    read: Array,
+    start: Array,
+    order: Array,
+    dst: Array,
     chain: Array,
     place: Array,
     first: int,
@@ -95,14 +94,13 @@ def advance_clocks(
 
     Args:
         sequence: All transactions, each after its causal predecessors.
+        start, order, dst: The direct edges of the causal order, as an adjacency.
         clock: Must be filled with zeros. The last row stands for the initial state, and stays zero.
     """
     width = clock.shape[1]
-    for t in sequence:
-        for at in range(read_from[t] - 1, read_from[t + 1]):
-            u = previous[t] if at < read_from[t] else writer[read[at]]
-            if u < 0 or u == len(clock) - 1:
-                continue
+    for u in sequence:
+        for at in range(start[u], start[u + 1]):
+            t = dst[order[at]]
             for i in range(width):
                 clock[t, i] = max(clock[t, i], clock[u, i])
             i = chain[u] - first

@@ -168,7 +168,13 @@ def test_a_read_after_an_own_write_can_break_read_committed(
     assert anomaly in [found.kind for found in broken(text, "read-committed", workload).anomalies]
 
 
-def test_a_read_after_an_own_append_adds_to_the_causal_past() -> None:
+@pytest.mark.parametrize("chained_from", [0, 10**9], ids=["by vector clocks", "by bits"])
+def test_a_read_after_an_own_append_adds_to_the_causal_past(
+    chained_from: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "hearsay.checker.transactions.polygraph.visibility.CHAINED_FROM", chained_from
+    )
     text = """
         0: txn { append x 1; append y 1 }             [0, 30]
         1: txn { append x 2; read x } -> [1, 2]       [0, 10]
