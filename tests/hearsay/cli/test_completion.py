@@ -27,7 +27,7 @@ from tests.sampling import deep_after
             ("hearsay run --workload cas", ["cas-register"]),
             ("hearsay simulate --faults kill,parti", ["kill,partition"]),
             ("hearsay run --bug stale-r", ["stale-read"]),
-            ("hearsay run --system m", ["maelstrom", "mariadb", "mine.py", "mongodb"]),
+            ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
             ("hearsay check file --model q", ["queue"]),
             ("hearsay show --store runs 2026", ["20260102T030405Z-7"]),
             ("hearsay show --store runs latest", ["latest", "latest-failed"]),

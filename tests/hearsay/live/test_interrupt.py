@@ -30,6 +30,9 @@ def test_a_second_signal_does_not_disturb_the_nodes_that_are_ending() -> None:
         signal.raise_signal(signal.SIGINT)
         return problem
 
-    before = signal.getsignal(signal.SIGINT)
-    assert asyncio.run(run()) == "interrupted"
-    assert signal.getsignal(signal.SIGINT) is before
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job has none.
+    try:
+        assert asyncio.run(run()) == "interrupted"
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGINT, before)

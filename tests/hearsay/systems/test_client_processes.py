@@ -29,6 +29,7 @@ from hearsay.systems.client_processes import ClientProcesses
 from hearsay.systems.first_calls import FIRST_CALLS
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
+from tests.hearsay.systems.hosts.allowed import require_hosts
 from tests.hearsay.systems.test_guarded import NODE, StandIn, guarded, raising
 from tests.processes import ROOT, wait_until_dead
 
@@ -172,6 +173,7 @@ class Locating(StandIn):
 
 @pytest.mark.deep
 def test_the_processes_are_on_the_host_of_the_clients(tmp_path: Path) -> None:
+    require_hosts()
     run = hearsay.run(
         Locating(),
         options={"reads_percent": 100},

@@ -1,15 +1,12 @@
-"""Skip a test where the kernel does not allow hosts."""
+"""All tests in this folder need hosts."""
 
 from __future__ import annotations
 
 import pytest
 
-from hearsay.systems.hosts.isolation import ThreadsInChild, isolated
+from tests.hearsay.systems.hosts.allowed import require_hosts
 
 
-@pytest.fixture(autouse=True, scope="package")
+@pytest.fixture(autouse=True)
 def needs_hosts() -> None:
-    try:
-        isolated(lambda _: None)
-    except (PermissionError, ThreadsInChild) as error:
-        pytest.skip(f"no namespaces can be made: {error}")
+    require_hosts()

@@ -320,7 +320,6 @@ async def test_with_tls_the_whole_way_needs_certificates(tmp_path: Path) -> None
             assert len(await written(cluster, http)) >= 1
 
 
-@pytest.mark.deep
 @pytest.mark.live
 async def test_the_log_is_a_window_that_survives_restarts_and_says_what_is_gone(
     tmp_path: Path,

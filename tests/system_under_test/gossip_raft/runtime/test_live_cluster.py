@@ -168,7 +168,6 @@ async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
     assert [event.term for event in events if isinstance(event, Booted)] == [0, 0]
 
 
-@pytest.mark.deep
 async def test_a_node_whose_disk_fails_stops_and_acknowledges_nothing(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, size=1) as cluster:
         for value in range(30):

@@ -92,7 +92,6 @@ async def test_a_node_without_its_disk_rejoins_and_counts_again(tmp_path: Path) 
     assert isinstance(cluster.judge(), Valid)
 
 
-@pytest.mark.deep
 async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, timing=SMALL) as cluster:
         await write(cluster, 1, 40)
@@ -119,7 +118,6 @@ def tiny_disk(tmp_path: Path) -> Iterator[Path]:
         yield tmp_path
 
 
-@pytest.mark.deep
 async def test_a_node_whose_disk_is_full_refuses_writes_and_serves_on(tiny_disk: Path) -> None:
     (tiny_disk / "n0" / "filler").write_bytes(bytes(2**20))
     short = SessionTimeouts(operation=Nanos(1_000_000_000))

@@ -8,20 +8,26 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
-
-import pytest
 
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.systems.faults.power.supply import PowerSupply
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
-from hearsay.systems.supervisor.hand_over import submit
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler
 from hearsay.systems.supervisor.supervisor import Supervisor
 from tests.hearsay.systems.sets_on_disk import system as any_system
-from tests.processes import TIMEOUT_S
+from tests.hearsay.systems.supervisor.supervised import require_supervisor
+from tests.processes import ROOT, TIMEOUT_S
+
+# Not ``preexec_fn``: that runs gRPC's fork handlers, which abort if another test has used gRPC.
+_LAUNCHER = """
+import os, sys
+sys.path.insert(0, sys.argv[1])
+from hearsay.systems.supervisor.hand_over import submit
+submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
+os.execvp(sys.argv[4], sys.argv[4:])
+"""
 
 _PRELUDE = """
 import os
@@ -64,19 +70,17 @@ class Machine:
     @contextmanager
     def running(self, *command: str) -> Iterator[subprocess.Popen[bytes]]:
         """Begin one life of the node; kill it at the end."""
+        require_supervisor()
         self.supply.wake()
         channel = self._supervisor.channel
-        try:
-            process = subprocess.Popen(
-                command,
-                cwd=self.directory,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                pass_fds=[channel],
-                preexec_fn=partial(submit, channel, self._supervisor.filter),  # noqa: PLW1509
-            )
-        except subprocess.SubprocessError:
-            pytest.skip("this kernel does not let us supervise system calls")
+        submission = (str(ROOT), str(channel), self._supervisor.filter.hex())
+        process = subprocess.Popen(
+            (sys.executable, "-BS", "-c", _LAUNCHER, *submission, *command),
+            cwd=self.directory,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            pass_fds=[channel],
+        )
         with process:
             try:
                 yield process

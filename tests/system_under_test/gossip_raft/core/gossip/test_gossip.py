@@ -81,7 +81,6 @@ def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
         assert cluster.statuses()[cluster.leading()].term == term
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("seed", range(3))
 def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) -> None:
     # In a chain, few nodes pull from the leader, so it hears of the others only by gossip.
@@ -108,7 +107,6 @@ def quiet_bytes(nodes: int) -> float:
     return sum(codec.encode(m).ByteSize() for m in ours)
 
 
-@pytest.mark.deep
 def test_bytes_of_a_quiet_leader_do_not_grow_with_the_square_of_the_size() -> None:
     assert quiet_bytes(20) < 3 * quiet_bytes(10)
 
