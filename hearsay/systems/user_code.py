@@ -205,9 +205,8 @@ class UserLoop:
                 self._jobs.wake()
         else:
             self._answers.leave(job, answer, monotonic_ns())
-            if (
-                not followers
-            ):  # Else the last of the batch, or the chain's timer, fetches all answers.
+            # Else the last of the batch, or the chain's timer, fetches all answers.
+            if not followers:
                 self._answers.wake()
 
     def _begin(self, job: Job) -> None:
