@@ -18,7 +18,7 @@ from hearsay.errors import BadInput
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000
 
-NODES_MAX: Final = 9
+NODES_MAX: Final = 50
 
 _NAMES_MAX: Final = 20
 _DAY_S: Final = 24 * 3600

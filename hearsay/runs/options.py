@@ -142,7 +142,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             only_live=True,
         ),
     ] = None
-    nodes: Annotated[int, RunOption(help="Number of nodes, 1 to 9.")] = 3
+    nodes: Annotated[int, RunOption(help="Number of nodes, 1 to 50.")] = 3
     faults: Annotated[
         tuple[str, ...],
         RunOption(

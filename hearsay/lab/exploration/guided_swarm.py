@@ -14,7 +14,6 @@ from typing import Final, TypeAlias
 
 from msgspec import structs
 
-from hearsay.limits import NODES_MAX
 from hearsay.nemesis.plan import Pace
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -268,7 +267,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
             "election_timeout_min_ns": unit,
             "election_timeout_max_ns": 2 * unit,
             "heartbeat_interval_ns": unit // 5,
-            "fanout": NODES_MAX,
+            "fanout": 9,
             "entries_max": 256,
         },
         network=NetworkOptions(latency_max_ns=2 * MS),
