@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
 from hearsay.checker.base import Checker, Model
+from hearsay.checker.figures import Figure
 from hearsay.checker.functions import CheckerFunction
 from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCalls
+from hearsay.histories.history import History
 from hearsay.workloads.generators.base import (
     Calls,
     EachWorker,
@@ -75,6 +77,8 @@ class Workload:
         acknowledged_min: A run is inconclusive if fewer calls were answered.
         observed_min: A run is inconclusive if fewer answers showed something.
         concurrency_min: A run is inconclusive if never that many calls were in flight at once.
+        measures: Maps the name of each of its ``figures`` that may be limited to a few words about
+            it.  "delay" gives the option ``--option delay-max=20``; a run above that is invalid.
     """
 
     if TYPE_CHECKING:  # A subclass may make each of these a property.
@@ -101,6 +105,7 @@ class Workload:
     first_read: Call | None = None
     acknowledged_min: int = 1
     concurrency_min: int = 1
+    measures: Mapping[str, str] = MappingProxyType({})
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
@@ -135,6 +140,11 @@ class Workload:
         Every client makes all of them, in order, and tries each up to three times.  The first one
         is also used to find out whether the system has recovered.  At most 10,000 are taken.
         """
+        return ()
+
+    def figures(self, history: History) -> Iterable[Figure]:
+        """Return what it measures in a history; these figures are shown with the verdict."""
+        del history
         return ()
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:

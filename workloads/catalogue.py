@@ -16,6 +16,7 @@ from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
 from hearsay.workloads.errors import BadOption, UnknownWorkload
+from hearsay.workloads.limits import limit_options, limits_of
 from hearsay.workloads.options import Option, Setting, options_of, settings_of, with_settings
 
 _MODULES: Final[Mapping[str, str]] = MappingProxyType(
@@ -93,6 +94,7 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     for foreign in sorted(given.keys() - known):
         raise BadOption(foreign, f"unknown option; {chosen.name} has {', '.join(known)}")
     clients(given)
+    limits_of(chosen, given)
     return with_settings(chosen, given, Workload)
 
 
@@ -128,7 +130,8 @@ def options(which: str | Workload) -> tuple[Option, ...]:
         UnknownWorkload: No workload has that name.
         BadOption: One of its options has the name of one that every workload has.
     """
-    own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
+    chosen = _find(which)
+    own, shared = options_of(chosen, Workload), (*limit_options(chosen), *options_of(CLIENTS))
     for name in sorted({one.name for one in own} & {one.name for one in shared}):
         raise BadOption(name, "every workload has this option already; give yours another name")
     return (*own, *shared)
@@ -144,7 +147,7 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
         BadOption: The workload has no such option, or the option cannot have that value.
     """
     if which is None:
-        return settings_of(texts, options_of(CLIENTS), "every workload")
+        return settings_of(texts, (*limit_options(None), *options_of(CLIENTS)), "every workload")
     return settings_of(texts, options(which), _find(which).name)
 
 
@@ -163,7 +166,7 @@ def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
 
 def is_judged_by(chosen: Workload, setting: str) -> bool:
     """Return whether the option ``setting`` may affect how a workload checks histories."""
-    if setting in (one.name for one in options_of(CLIENTS)):
+    if setting in (one.name for one in (*limit_options(chosen), *options_of(CLIENTS))):
         return False
     if not is_stock(chosen):
         return True

@@ -69,6 +69,11 @@ class RunDirectory:
         return self.path / "polls.jsonl"
 
     @property
+    def messages(self) -> Path:
+        """Return the path of the record of messages (see ``histories.cluster.messages``)."""
+        return self.path / "messages.jsonl"
+
+    @property
     def observations(self) -> Path:
         return self.path / "observations.jsonl"
 

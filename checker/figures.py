@@ -1,0 +1,91 @@
+"""Figures, which measure a run, and limits on them, which can fail it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.checker.verdict import (
+    Anomaly,
+    Cause,
+    Inconclusive,
+    Invalid,
+    Observations,
+    Valid,
+    Verdict,
+)
+
+MSGS_PER_OP: Final = "msgs-per-op"
+"""Messages between servers (nodes and services), for each operation that was invoked."""
+
+ALL_MSGS_PER_OP: Final = "all-msgs-per-op"
+"""The same with the clients' requests and their replies."""
+
+AVAILABILITY: Final = "availability"
+"""The share of operations that ended ok, from 0 to 1."""
+
+STABLE_LATENCY_MEDIAN: Final = "stable-latency-median"
+STABLE_LATENCY_MAX: Final = "stable-latency-max"
+
+
+@dataclass(frozen=True, slots=True)
+class Figure:
+    """One number that measures a run, such as ``Figure("stable-latency-median", 380, "ms")``.
+
+    ``Workload.figures`` returns them, and ``Judgement.figures`` has those of a run.
+    """
+
+    name: str
+    value: float
+    unit: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name} {amount(self.value, self.unit)}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Limit:
+    """The most that a figure may be, or the least if ``is_floor``; ``option`` has set it."""
+
+    option: str
+    figure: str
+    bound: float
+    is_floor: bool = False
+
+    def allows(self, value: float) -> bool:
+        return value >= self.bound if self.is_floor else value <= self.bound
+
+
+def amount(value: float, unit: str = "", decimals: int = 2) -> str:
+    """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms"."""
+    return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
+
+
+def check_limits(limits: Sequence[Limit], figures: Sequence[Figure]) -> Verdict:
+    """Return whether ``figures`` keep to ``limits``; inconclusive if one was not measured."""
+    by_name = {figure.name: figure for figure in figures}
+    broken = [
+        _broken(limit, by_name[limit.figure])
+        for limit in limits
+        if limit.figure in by_name and not limit.allows(by_name[limit.figure].value)
+    ]
+    if broken:
+        return Invalid(tuple(broken))
+    for limit in limits:
+        if limit.figure not in by_name:
+            detail = f"{limit.figure} was not measured, so --option {limit.option} is undecided"
+            return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
+    kept = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
+    return Valid(Observations(used=len(limits), what="figures"), f"within {kept}")
+
+
+def _broken(limit: Limit, figure: Figure) -> Anomaly:
+    # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
+    decimals = next((n for n in range(2, 9) if not limit.allows(round(figure.value, n))), 9)
+    return Anomaly(
+        "limit exceeded",
+        f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"
+        f" {'below' if limit.is_floor else 'above'} the limit of"
+        f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option}).",
+    )

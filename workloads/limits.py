@@ -1,0 +1,40 @@
+"""The options that set limits on the figures of a run: ``--option msgs-per-op-max=30``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from hearsay.checker.figures import MSGS_PER_OP, Limit
+from hearsay.workloads.base import Workload
+from hearsay.workloads.options import NUMBER_MAX, Option, Setting
+
+_OF_EVERY_RUN: Final = {
+    MSGS_PER_OP: "messages between servers per operation, if the system records its messages"
+}
+
+
+def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
+    """Return the option of each figure of a workload; for ``None``, of those that any run has."""
+    return tuple(option for _, option in _options(chosen))
+
+
+def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[Limit, ...]:
+    """Return the limits that ``settings`` set.  Raises BadOption if one is out of range."""
+    return tuple(
+        Limit(option=option.name, figure=figure, bound=option.parse(settings[option.name]))
+        for figure, option in _options(chosen)
+        if option.name in settings
+    )
+
+
+def _options(chosen: Workload | None) -> Iterator[tuple[str, Option]]:
+    for figure, meaning in {**({} if chosen is None else chosen.measures), **_OF_EVERY_RUN}.items():
+        option = Option(
+            attribute=f"{figure.removesuffix('-max')}-max",
+            kind=float,
+            meaning=f"limit on {meaning}",
+            default="none",
+            bounds=(0, NUMBER_MAX),
+        )
+        yield figure, option
