@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from types import MappingProxyType
 from typing import Final
 
 from hearsay.checker.verdict import (
@@ -28,6 +29,8 @@ AVAILABILITY: Final = "availability"
 STABLE_LATENCY_MEDIAN: Final = "stable-latency-median"
 STABLE_LATENCY_MAX: Final = "stable-latency-max"
 
+LIMIT_EXCEEDED: Final = "limit exceeded"
+
 
 @dataclass(frozen=True, slots=True)
 class Figure:
@@ -40,8 +43,16 @@ class Figure:
     value: float
     unit: str = ""
 
+    @property
+    def amount(self) -> str:
+        """The value, rounded, with its unit: "380 ms"."""
+        return amount(self.value, self.unit)
+
     def __str__(self) -> str:
-        return f"{self.name} {amount(self.value, self.unit)}"
+        return f"{self.name} {self.amount}"
+
+
+NO_FIGURES: Final[Mapping[str, Figure]] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,23 +68,23 @@ class Limit:
         return value >= self.bound if self.is_floor else value <= self.bound
 
 
-def amount(value: float, unit: str = "", decimals: int = 2) -> str:
-    """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms"."""
+def amount(value: float, unit: str = "", decimals: int | None = None) -> str:
+    """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms", "0.9987"."""
+    decimals = decimals or (4 if abs(value) < 1 else 2)
     return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
 
 
-def check_limits(limits: Sequence[Limit], figures: Sequence[Figure]) -> Verdict:
+def check_limits(limits: Sequence[Limit], figures: Mapping[str, Figure]) -> Verdict:
     """Return whether ``figures`` keep to ``limits``; inconclusive if one was not measured."""
-    by_name = {figure.name: figure for figure in figures}
     broken = [
-        _broken(limit, by_name[limit.figure])
+        _broken(limit, figures[limit.figure])
         for limit in limits
-        if limit.figure in by_name and not limit.allows(by_name[limit.figure].value)
+        if limit.figure in figures and not limit.allows(figures[limit.figure].value)
     ]
     if broken:
         return Invalid(tuple(broken))
     for limit in limits:
-        if limit.figure not in by_name:
+        if limit.figure not in figures:
             detail = f"{limit.figure} was not measured, so --option {limit.option} is undecided"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
     kept = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
@@ -82,9 +93,16 @@ def check_limits(limits: Sequence[Limit], figures: Sequence[Figure]) -> Verdict:
 
 def _broken(limit: Limit, figure: Figure) -> Anomaly:
     # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
-    decimals = next((n for n in range(2, 9) if not limit.allows(round(figure.value, n))), 9)
+    decimals = next(
+        (
+            n
+            for n in range(4 if figure.value < 1 else 2, 9)
+            if not limit.allows(round(figure.value, n))
+        ),
+        9,
+    )
     return Anomaly(
-        "limit exceeded",
+        LIMIT_EXCEEDED,
         f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"
         f" {'below' if limit.is_floor else 'above'} the limit of"
         f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option}).",

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from hearsay.checker.base import Choice, Inconsistent, Model
+    from hearsay.checker.figures import Figure
     from hearsay.checker.verdict import Anomaly, Invalid
     from hearsay.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
     from hearsay.histories.call import (
@@ -91,6 +92,7 @@ __all__ = [
     "EnvironmentFailure",
     "Evidence",
     "Failed",
+    "Figure",
     "GenerateId",
     "HearsayError",
     "History",
@@ -144,6 +146,7 @@ __all__ = [
 
 _MODULES: Final = {
     "checker.base": "Choice Inconsistent Model",
+    "checker.figures": "Figure",
     "checker.verdict": "Anomaly Invalid",
     "errors": "BadInput EnvironmentFailure HearsayError ReportError",
     "histories.cluster.event": "Wait",

@@ -77,8 +77,8 @@ class Workload:
         acknowledged_min: A run is inconclusive if fewer calls were answered.
         observed_min: A run is inconclusive if fewer answers showed something.
         concurrency_min: A run is inconclusive if never that many calls were in flight at once.
-        measures: Maps the name of each of its ``figures`` that may be limited to a few words about
-            it.  "delay" gives the option ``--option delay-max=20``; a run above that is invalid.
+        measures: Maps the names of its ``figures`` to a few words about each.
+            "delay" gives the option ``--option delay-max=20``; a run above that is invalid.
     """
 
     if TYPE_CHECKING:  # A subclass may make each of these a property.
@@ -143,7 +143,7 @@ class Workload:
         return ()
 
     def figures(self, history: History) -> Iterable[Figure]:
-        """Return what it measures in a history; these figures are shown with the verdict."""
+        """Return what it ``measures`` in a history; these figures are shown with the verdict."""
         del history
         return ()
 

@@ -166,9 +166,9 @@ def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
 
 def is_judged_by(chosen: Workload, setting: str) -> bool:
     """Return whether the option ``setting`` may affect how a workload checks histories."""
-    if setting in (one.name for one in (*limit_options(chosen), *options_of(CLIENTS))):
+    if setting in (one.name for one in options_of(CLIENTS)):
         return False
-    if not is_stock(chosen):
+    if not is_stock(chosen) or setting in (one.name for one in limit_options(chosen)):
         return True
     option = next(option for option in options(chosen) if option.name == setting)
     values = option.words or option.bounds or ()

@@ -19,6 +19,7 @@ from hearsay.report.text import (
     SCREEN_ROWS,
     failure_lines,
     fault_lines,
+    figure_lines,
     in_rows,
     reason_lines,
     rows_of,
@@ -36,7 +37,7 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     verdict = run.overall
     is_invalid = isinstance(verdict, Invalid)
     width = screen_width(console)
-    counts = [_statistics_line(run)]
+    counts = [_statistics_line(run), *figure_lines(run.figures)]
     counts += [] if is_invalid else reason_lines(reasons_of(run.history))
     vain = list(fault_lines(run.events, 1 if is_invalid else FAULTS_MAX))
     warnings = [f"warning: {warning}" for warning in run.warnings]

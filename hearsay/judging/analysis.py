@@ -7,22 +7,27 @@ from dataclasses import dataclass
 from functools import partial
 
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.figures import Figure
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, without_calls
+from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
+from hearsay.judging.figures import figures_of, judge_limits
 from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.invariants import judge_invariants
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.judging.traces import UNDECIDED, traces_of_run
 from hearsay.runs.record import RunRecord
+from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory
+from hearsay.workloads.limits import limits_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +38,7 @@ class Analysis:
         events: The journal.
         history: The operations and faults in it.
         verdicts: One for each checker, by name, in the order in which they are shown.
+        figures: What was measured, by name.
         life: Roles, terms and log positions of the nodes over time, for drawing.
         traces: The events that each node recorded, by its name.
         warnings: Parts of files that were left out, such as a torn last line; and the ways in which
@@ -44,6 +50,7 @@ class Analysis:
     events: tuple[Event, ...]
     history: History
     verdicts: Mapping[str, Verdict]
+    figures: Mapping[str, Figure]
     life: ClusterLife
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
@@ -66,6 +73,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     record = run.read_record()
     try:
         checkers = checkers_of(record.options) if with_workload else ()
+        chosen = workload_of(record.options) if with_workload else None
     except BadInput as error:
         other = f"; or try 'hearsay check {run.journal} --workload FILE.py:NAME'"
         hint = other if record.options.workload_place else ""
@@ -86,6 +94,9 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     checks = checks_of_journal(besides_calls, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= invariants
+    limits = limits_of(chosen, record.options.workload_options)
+    figures = figures_of(history, chosen, limits, read_counts(run.messages))
+    verdicts |= judge_limits(limits, figures)
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
@@ -95,6 +106,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         events=journal.events,
         history=history,
         verdicts=verdicts,
+        figures=figures,
         life=cluster_life(traces),
         traces=traces,
         warnings=tuple(warnings),

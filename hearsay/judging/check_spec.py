@@ -5,12 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
+from hearsay.checker.figures import Limit
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -38,6 +39,9 @@ from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PEERS, PeerTest, meant_by
+
+if TYPE_CHECKING:
+    from hearsay.workloads.base import Workload
 
 DEFAULT_MODEL: Final = "cas-register"
 LINEARIZABLE: Final = "linearizable"
@@ -109,6 +113,8 @@ class CheckSpec:
             options.
         initial: The initial contents of objects; ``None`` if they began empty.
         is_initial_unknown: True if ``initial`` is ignored, and the objects may begin in any state.
+        workload: The workload that measures the history, if one was named.
+        limits: The limits on its figures.
     """
 
     name: str
@@ -118,6 +124,8 @@ class CheckSpec:
     is_run: bool = False
     initial: Contents = None
     is_initial_unknown: bool = False
+    workload: Workload | None = None
+    limits: tuple[Limit, ...] = ()
 
     @property
     def own_model(self) -> Model[Any] | None:
@@ -307,6 +315,7 @@ def _each(jobs: int) -> Each:
 def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
+    from hearsay.workloads.limits import limits_of  # noqa: PLC0415
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
@@ -358,6 +367,8 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
         checkers=as_asked(name, judges, asked),
         is_run=is_run,
         initial=peer.initial,
+        workload=chosen,
+        limits=limits_of(chosen, settings),
     )
 
 

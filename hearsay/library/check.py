@@ -31,6 +31,7 @@ from hearsay.errors import BadInput, ReportError
 from hearsay.files import replace_file
 from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.messages import MESSAGES_FILE, read_counts
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.in_memory import are_entries, read_items
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
@@ -47,6 +48,7 @@ from hearsay.judging.check_spec import (
     CheckSpec,
     check_spec_of,
 )
+from hearsay.judging.figures import figures_of, judge_limits
 from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge_all
 from hearsay.kernel_cache import use_kernel_cache
@@ -336,8 +338,12 @@ def _judge(
     history = spec.add_initial_state(reading.history)
     verdicts = _verdicts(path, reading, history, spec, budget)
     is_beginning_given = asked.initial is not None or _is_written(spec, verdicts)
+    is_in_run = spec.is_run and Path(path).name == "journal.jsonl"
+    counts = read_counts(Path(path).parent / MESSAGES_FILE) if is_in_run else None
+    figures = figures_of(reading.history, spec.workload, spec.limits, counts)
     return Judgement(
-        verdicts=verdicts,
+        verdicts=verdicts | judge_limits(spec.limits, figures),
+        figures=figures,
         history=restore_calls(history, spec.own_model, *asked.checkers),
         events=reading.events,
         notes=_remarks(verdicts, reading, is_beginning_given=is_beginning_given),

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from hearsay.checker.base import Budget
+from hearsay.checker.figures import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.exit_codes import ExitCode, of_verdict, worst
@@ -78,7 +79,8 @@ class JudgedRun(Judgement):
 
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""
-        if not self.anomalies or self.path is None:
+        # A limit is on the run as a whole: that a part of it exceeds the limit explains nothing.
+        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.path is None:
             return []
         store = self.path.parents[1]
         name = str(self.path.relative_to(store))
@@ -115,6 +117,7 @@ def judge_run(
     return JudgedRun(
         verdicts=stored.analysis.verdicts,
         history=restore_calls(analysis.history, workload_of(analysis.record.options)),
+        figures=analysis.figures,
         events=analysis.events,
         warnings=analysis.warnings,
         command=analysis.record.command,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from hearsay.checker.figures import Figure
 from hearsay.checker.moments import visible_at
 from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
@@ -37,6 +38,7 @@ class ReportData:
         logs: Lines of the nodes' logs, at least those around the violations.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
+        figures: What was measured, by name.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
             one answered, where that is known.
@@ -53,6 +55,7 @@ class ReportData:
     logs: Excerpt = field(default_factory=Excerpt)
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
+    figures: Mapping[str, Figure] = field(default_factory=dict)
     messages: Messages = NO_MESSAGES
     routes: Mapping[int, str] = field(default_factory=dict)
     is_timed: bool = True

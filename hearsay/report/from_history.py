@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from hearsay.checker.figures import NO_FIGURES, Figure
 from hearsay.checker.raft.life import cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, Note
@@ -24,6 +25,7 @@ def render_history(
     configuration: Mapping[str, object],
     command: str,
     is_timed: bool,
+    figures: Mapping[str, Figure] = NO_FIGURES,
 ) -> str:
     """Return the report as HTML.
 
@@ -49,6 +51,7 @@ def render_history(
             history=history,
             cluster=cluster_life(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),
+            figures=figures,
             is_timed=is_timed and clock_for(history.ops[-1:]) is not event_number,
         )
     )

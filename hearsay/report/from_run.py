@@ -82,7 +82,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
     """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
-        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings)
+        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings, analysis.figures)
         store.record_verdict(run, analysis.verdict)
     except OSError as error:
         if error.errno not in _READ_ONLY:
@@ -136,6 +136,7 @@ def _write_report(
             logs=logs.around(_violated(analysis), turns or [0]),
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
+            figures=analysis.figures,
             messages=messages,
             routes=routes,
         )

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.faults import fates
+from hearsay.checker.figures import Figure
 from hearsay.checker.reasons import Reason
 from hearsay.checker.verdict import (
     SHOWN_MAX,
@@ -40,6 +41,8 @@ _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
 _LOGS: Final = "The two logs, with the term and the digest of each entry:"
+
+_FIGURES_WIDTH: Final = 80
 
 SCREEN_ROWS: Final = 25
 """The summary of a failed run is cut to fit in this many terminal rows."""
@@ -82,6 +85,17 @@ def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterato
     yield from (f"  {shorten(story, _WIDTH_MAX)}" for story in vain[:shown_max])
     if len(vain) > shown_max:
         yield f"  ... and {format_count(len(vain) - shown_max, 'more fault')} had no effect"
+
+
+def figure_lines(figures: Mapping[str, Figure]) -> list[str]:
+    """Return the figures in lines that fit 80 columns; no figure is split between two."""
+    lines: list[str] = []
+    for figure in map(str, figures.values()):
+        if lines and len(longer := f"{lines[-1]}, {figure}") <= _FIGURES_WIDTH:
+            lines[-1] = longer
+        else:
+            lines.append(f"{'' if lines else 'figures':8}{figure}")
+    return lines
 
 
 def rows_of(lines: Iterable[str], width: int) -> int:

@@ -25,6 +25,7 @@ import msgspec
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.files import read_json, replace_file
+from hearsay.histories.cluster.messages import MESSAGES_FILE
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
@@ -71,7 +72,7 @@ class RunDirectory:
     @property
     def messages(self) -> Path:
         """Return the path of the record of messages (see ``histories.cluster.messages``)."""
-        return self.path / "messages.jsonl"
+        return self.path / MESSAGES_FILE
 
     @property
     def observations(self) -> Path:

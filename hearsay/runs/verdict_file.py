@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Final, assert_never
 
 import msgspec
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.checker.anomalies import headline_of
+from hearsay.checker.figures import NO_FIGURES, Figure
 from hearsay.checker.verdict import (
     Anomaly,
     Cause,
@@ -58,6 +59,7 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     verdict: str
     sentence: str
     warnings: tuple[str, ...] = ()
+    figures: dict[str, Figure] | UnsetType = UNSET
     checkers: tuple[_Checked, ...]
 
 
@@ -83,12 +85,19 @@ def sentence(verdict: Verdict) -> str:
 
 
 def write_verdicts(
-    path: Path, verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()
+    path: Path,
+    verdicts: Mapping[str, Verdict],
+    warnings: tuple[str, ...] = (),
+    figures: Mapping[str, Figure] = NO_FIGURES,
 ) -> None:
-    replace_file(path, encode_verdicts(verdicts, warnings) + b"\n")
+    replace_file(path, encode_verdicts(verdicts, warnings, figures) + b"\n")
 
 
-def encode_verdicts(verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()) -> bytes:
+def encode_verdicts(
+    verdicts: Mapping[str, Verdict],
+    warnings: tuple[str, ...] = (),
+    figures: Mapping[str, Figure] = NO_FIGURES,
+) -> bytes:
     """Return the contents of ``verdict.json``, indented for people."""
     whole = combine(verdicts.values())
     file = _VerdictFile(
@@ -96,6 +105,7 @@ def encode_verdicts(verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] =
         verdict=word(whole),
         sentence=sentence(whole),
         warnings=warnings,
+        figures=dict(figures) or UNSET,
         checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2)
@@ -105,6 +115,11 @@ def read_verdicts(path: Path) -> dict[str, Verdict]:
     """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
     file = read_json(path, _VerdictFile, SCHEMA_VERSION)
     return {checked.checker: _verdict(path, checked) for checked in file.checkers}
+
+
+def read_figures(path: Path) -> dict[str, Figure]:
+    """Read the figures in ``verdict.json``, by name; raises like ``read_verdicts``."""
+    return read_json(path, _VerdictFile, SCHEMA_VERSION).figures or {}
 
 
 def _checked(name: str, verdict: Verdict) -> _Checked:

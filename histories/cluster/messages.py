@@ -18,6 +18,8 @@ from msgspec import Struct
 from hearsay.histories.errors import UnwritableHistory
 from hearsay.histories.journal import decoded, numbered_lines
 
+MESSAGES_FILE: Final = "messages.jsonl"
+
 BODY_BYTES_MAX: Final = 240
 FILE_BYTES_MAX: Final = 64 << 20
 """Once the file is this large, messages are only counted."""

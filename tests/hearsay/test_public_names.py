@@ -12,7 +12,8 @@ from tests.tidy.source_tree import imports, nodes
 
 PUBLIC = """
 check run Judgement JudgedRun System Node Client fault Step in_steps STEP_WORKLOADS find_program
-Model Inconsistent Choice Workload Shape option Anomaly History Op Call freeze Outcome Ok Failed
+Model Inconsistent Choice Workload Shape option Anomaly Figure
+History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
 Acquire Release GenerateId Transfer Txn Send Poll HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork

@@ -20,6 +20,7 @@ from hearsay.report.text import (
     SCREEN_ROWS,
     explanation_lines,
     failure_lines,
+    figure_lines,
     in_rows,
     rows_of,
 )
@@ -48,7 +49,7 @@ def check_file(path: Path, options: Mapping[str, Any], *, as_json: bool, explain
             if line != UNTIMED:
                 print_error(line)
     else:
-        _say(judgement, last, explain)
+        _say(judgement, [*figure_lines(judgement.figures), *last], explain)
     return judgement.exit_code
 
 

@@ -24,10 +24,11 @@ from hearsay.report.text import (
     COLOURS,
     explanation_lines,
     fault_lines,
+    figure_lines,
     reason_lines,
 )
 from hearsay.runs.store import RunStore
-from hearsay.runs.verdict_file import read_verdicts, sentence, word
+from hearsay.runs.verdict_file import read_figures, read_verdicts, sentence, word
 
 
 def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
@@ -39,6 +40,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     history = history_of(journal)
     measured, reasons = stats(history), reasons_of(history)
     warnings = shortfalls(record, journal.events, history)
+    figures = {} if verdict is None else read_figures(run.verdict)
     if as_json:
         print(
             json.dumps(
@@ -50,6 +52,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
                     "sentence": None if verdict is None else sentence(verdict),
                     "warnings": warnings,
                     "operations": _counts_json(measured.counts),
+                    "figures": {name: asdict(figure) for name, figure in figures.items()},
                     "reasons": [asdict(reason) for reason in reasons],
                     "faults": [_fault_json(fault) for fault in history.faults],
                 },
@@ -72,7 +75,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     for f, counts in measured.by_function.items():
         operations.add_row(f, *_cells(counts), *_latency_cells(measured.latency.get(f)))
     console.print(operations)
-    for line in reason_lines(reasons):
+    for line in (*figure_lines(figures), *reason_lines(reasons)):
         console.print(line)
     faults = Table("from s", "to s", "fault", "nodes", "detail", "what it did")
     for fault in history.faults:

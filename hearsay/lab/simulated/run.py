@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import ValidationError, convert, structs
 
 from hearsay.checker.base import Budget
+from hearsay.checker.figures import check_limits
 from hearsay.checker.raft.coverage import visited_states
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.driver.planning import driver_of, fitting_schedule
@@ -21,6 +22,7 @@ from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
+from hearsay.judging.figures import LIMITS, figures_of
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
 from hearsay.lab.simulated.checks import checks_of_traces
@@ -36,6 +38,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
+from hearsay.workloads.limits import limits_of
 
 SETTLE_MAX: Final = Nanos(120_000_000_000)
 """The time limit, in nanoseconds, for a healed cluster to settle.
@@ -137,7 +140,12 @@ class Simulated:
         general = checks_of(
             checkers_of(plan.options), self.events, self.history(), self.traces, budget
         )
-        return general | checks_of_traces(self.events, self.traces, plan.world, budget)
+        checks = general | checks_of_traces(self.events, self.traces, plan.world, budget)
+        chosen = workload_of(plan.options)
+        if limits := limits_of(chosen, plan.options.workload_options):
+            figures = figures_of(self.history(), chosen, limits, None)
+            checks[LIMITS] = lambda: check_limits(limits, figures)
+        return checks
 
     def verdict(self, budget: Budget) -> Verdict:
         return combine(self.verdicts(budget).values())
