@@ -18,7 +18,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
-from hearsay.judging.messages import NO_MESSAGES, Messages
+from hearsay.judging.messages import NO_MESSAGES, Messages, recorded
 from hearsay.judging.traces import traces_of_run
 from hearsay.loading import load
 from hearsay.mistakes import blaming, mistake_in, watched
@@ -89,10 +89,11 @@ class Inspector:
     def messages(self, moments: Sequence[int]) -> Messages:
         """Return the messages for the report's space-time diagram: those sent near ``moments``.
 
-        It is asked before ``routes`` and ``diagnose``, which may use what it has found out.
+        By default they are those in the run's ``messages.jsonl``, if it has one.  It is asked
+        before ``routes`` and ``diagnose``, which may use what it has found out.
         """
-        del moments
-        return NO_MESSAGES
+        path = RunDirectory(self.directory).messages
+        return recorded(path, moments) if path.exists() else NO_MESSAGES
 
     def routes(self) -> Mapping[int, str]:
         """Return, by the index of an operation, a text that says which nodes handled it."""

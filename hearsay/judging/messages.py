@@ -6,10 +6,15 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import nsmallest
+from pathlib import Path
 from typing import Final
+
+from hearsay.histories.cluster.messages import FILE_BYTES_MAX, Message, is_client, read_messages
 
 CLIENTS: Final = "clients"
 KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
+"""The kinds of Raft's messages, which have colours of their own."""
+
 ARROWS_MAX: Final = 12_000
 
 
@@ -18,8 +23,8 @@ class Arrow:
     """One message, with the times at which it departed and arrived, in nanoseconds.
 
     ``arrived`` is ``None`` if the message never arrived, or if nobody knows.  ``source`` and
-    ``target`` are nodes or "clients".  ``kind`` gives its colour, and is "client", "entries",
-    "commit", "vote", "gossip" or "snapshot".
+    ``target`` are nodes, services or "clients".  ``kind`` is its type, which gives its colour; a
+    reply whose type adds "_ok" to that of its request gets a lighter shade.
     """
 
     departed: int
@@ -68,6 +73,34 @@ def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Mes
         which = nearby if moments else "the first ones"
         remark += f" Shows {len(kept):,} of {count:,} messages: {which}."
     return Messages(arrows=tuple(kept), remark=remark.strip())
+
+
+def recorded(path: Path, moments: Sequence[int]) -> Messages:
+    """Return the messages in a run's record that were sent nearest to ``moments``.
+
+    Raises:
+        HistoryError: The file cannot be read, or is malformed.
+    """
+    remark = "A dashed line that ends in a cross is a message that was lost."
+    if path.stat().st_size >= FILE_BYTES_MAX:
+        remark += f" The record is full at {FILE_BYTES_MAX >> 20} MiB; later messages are missing."
+    return nearest(map(_arrow, read_messages(path)), moments, remark)
+
+
+def _arrow(message: Message) -> Arrow:
+    source, target, text = message.source, message.target, message.body
+    if is_client(source):
+        source, text = CLIENTS, f"{source}: {text}"
+    elif is_client(target):
+        target, text = CLIENTS, f"{target}: {text}"
+    return Arrow(
+        departed=message.departed,
+        arrived=message.arrived,
+        source=source,
+        target=target,
+        kind=message.kind or "no type",
+        text=text,
+    )
 
 
 def _distance(at: int, moments: Sequence[int]) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
@@ -48,6 +49,9 @@ ROWS_MAX: Final = 40
 
 In smaller histories, a row is reused only after a call that got no answer.
 """
+
+MESSAGE_KINDS_MAX: Final = 18
+MESSAGE_TEXT_MAX: Final = 300
 
 UNKNOWN: Final = -1
 """Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
@@ -402,9 +406,15 @@ def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
 
     The columns ``source`` and ``target`` hold indices into ``names``. The columns ``kind`` and
     ``text`` hold indices into the lists ``kinds`` and ``texts``, which the result also contains.
+    ``raft`` is true if all kinds are among those of ``KINDS``.
     """
-    texts, kinds = TextTable(), TextTable(KINDS)
     arrows = messages.arrows
+    usual = Counter(arrow.kind for arrow in arrows)
+    is_raft = usual.keys() <= set(KINDS)
+    # The most frequent types come first, and get the most distinct colours.
+    named = KINDS if is_raft else [kind for kind, _ in usual.most_common(MESSAGE_KINDS_MAX)]
+    labels = {kind: shorten(kind, 40) for kind in named}
+    texts, kinds = TextTable(), TextTable(list(dict.fromkeys(labels.values())))
     columns: dict[str, Iterable[int]] = {
         "departed": (arrow.departed for arrow in arrows),
         "took": (
@@ -412,12 +422,13 @@ def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
         ),
         "source": (names.number(shorten(arrow.source)) for arrow in arrows),
         "target": (names.number(shorten(arrow.target)) for arrow in arrows),
-        "kind": (kinds.number(arrow.kind) for arrow in arrows),
-        "text": (texts.number(shorten(arrow.text)) for arrow in arrows),
+        "kind": (kinds.number(labels.get(arrow.kind, "others")) for arrow in arrows),
+        "text": (texts.number(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
     }
     return {
         **{name: _packed(values) for name, values in columns.items()},
         "kinds": kinds.as_list(),
+        "raft": is_raft,
         "texts": texts.as_list(),
     }
 

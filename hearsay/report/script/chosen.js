@@ -1,6 +1,6 @@
 // The reader's selection: an operation, a moment, an anomaly, and the operations that pass the filters.
 
-import { BEGIN, END, TIMED, anomalies, completedAt, ops } from "./data.js";
+import { BEGIN, END, TIMED, anomalies, completedAt, messages, ops } from "./data.js";
 import { invalidate } from "./paint.js";
 import { View } from "./view.js";
 
@@ -9,7 +9,9 @@ const margin = (END - BEGIN) * 0.005, shortest = TIMED ? 1e4 : 4;
 export const overview = new View(BEGIN - margin, END + margin, shortest);
 /** The time interval of the message diagram. Messages are too brief to see at the scale of the overview. */
 export const closeUp = new View(BEGIN - margin, END + margin, shortest);
-const CLOSE = TIMED ? 60e6 : 20;
+const usualTrip = Float64Array.from(messages.took).sort()[Math.floor(messages.took.length * 0.75)] ?? 0;
+/** Half the length of a close-up, which must have room for the trips of most messages. */
+export const CLOSE = TIMED ? Math.max(60e6, 2 * usualTrip) : 20;
 
 /** @typedef {{row: number, moment: number | null, anomaly: number}} Picked `row` is -1 if no operation is selected;
  * `anomaly` is the index of the anomaly whose evidence is drawn in red */

@@ -110,6 +110,8 @@ export const messages = {
   text: unpack(told.text),
   kinds: /** @type {string[]} */ (told.kinds),
   texts: /** @type {string[]} */ (told.texts),
+  /** Whether the kinds are those of Raft, rather than the types that the system itself gives its messages. */
+  isRaft: /** @type {boolean} */ (told.raft),
 };
 
 /** Return the index of the last of the sorted `times` that is at most `time`, or -1 if there is none.

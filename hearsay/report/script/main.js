@@ -10,7 +10,7 @@ import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
 import { BEGIN, END, TIMED, anomalies, completedAt, faults, ops, rowOf } from "./data.js";
-import { closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
+import { CLOSE, closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
 import { always, invalidate, repaint } from "./paint.js";
@@ -107,8 +107,8 @@ function startPlots() {
     // In a narrow window, the details of a selection would cover part of the plots.
     if (!matchMedia("(min-width: 1200px)").matches) pickOp(-1);
   } else {
-    const at = faults.length ? faults[0].began : BEGIN;
-    closeUp.show(at - 80e6, at + 40e6);
+    const at = faults.length ? faults[0].began : BEGIN + CLOSE * 4 / 3;
+    closeUp.show(at - CLOSE * 4 / 3, at + CLOSE * 2 / 3);
     // If the cluster did not recover, most of the run may be idle waiting. Then show only the busy part at first.
     const busy = (ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN) - BEGIN;
     if (busy > 0 && busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1);

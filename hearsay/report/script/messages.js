@@ -6,7 +6,7 @@ import { BAND, drawLife, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
 import { counted, cut, duration, instant, seconds } from "./format.js";
 import { navigable } from "./navigation.js";
-import { clipped, colour, invalidate, sharpCanvas, tinted, whenSeen } from "./paint.js";
+import { always, clipped, colour, invalidate, nodeColour, sharpCanvas, tinted, whenSeen } from "./paint.js";
 import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 
 /** @typedef {import("./tooltip.js").Line} Line */
@@ -18,14 +18,25 @@ const TOLD_MAX = 8, TOLD_LENGTH = 46;
 const LONG = 10e9;
 /** The distance between nodes in pixels: ROW without labels on the messages, TOLD_ROW with them. */
 const ROW = 66, TOLD_ROW = 80;
+/** Many nodes move closer together to fit into HEIGHT pixels, but no closer than ROW_MIN. */
+const HEIGHT = 640, ROW_MIN = BAND + 10;
+/** At most this many other parties, such as services, get a line below the nodes. */
+const SERVICES_MAX = 6;
 /** The number of messages of each kind. */
 const counts = messages.kinds.map(() => 0);
 for (const kind of messages.kind) counts[kind]++;
 // Gossip would bury the other messages, so it starts switched off unless it is the only kind.
 const isAlone = counts.every((number, kind) => !number || messages.kinds[kind] === "gossip");
-const shownKinds = messages.kinds.map((kind) => kind !== "gossip" || isAlone);
-const rows = new Map([...nodes.map((node) => node.name)].map((name, row) => [names.indexOf(name), row]));
+const shownKinds = messages.kinds.map((kind) => kind !== "gossip" || isAlone || !messages.isRaft);
+/** The index in `names` of the only party whose messages are shown, or -1 for all. */
+let only = -1;
 const clients = names.indexOf("clients");
+const services = [...new Set([...messages.source, ...messages.target])].map((name) => names[name])
+  .filter((name) => name !== "clients" && !nodes.some((node) => node.name === name)).sort().slice(0, SERVICES_MAX);
+const parties = [...nodes.map((node) => node.name), ...services];
+const rows = new Map(parties.map((name, row) => [names.indexOf(name), row]));
+/** The types of messages, without the "_ok" that marks a reply. */
+const requests = [...new Set(messages.kinds.map((kind) => kind.replace(/_ok$/, "")))];
 let longest = 0;
 for (const took of messages.took) longest = Math.max(longest, took);
 
@@ -38,7 +49,8 @@ const seenOf = (view, wanted, most) => [...new Set(wanted)].filter((row) => {
 }).slice(0, most).sort((one, other) => one - other);
 
 /** The positions in a diagram. From top to bottom, it shows the faults, the operations (`rows`), one line for all
- * clients (which may be left out), and a bar for each node. `anomaly` is the anomaly whose evidence is drawn in red.
+ * clients (which may be left out), a bar for each node, and a line for each service.
+ * `anomaly` is the anomaly whose evidence is drawn in red.
  * @typedef {{view: View, width: number, anomaly: number, rows: number[], rowsAt: number, clientsAt: number,
  *   nodesAt: number, apart: number}} Layout */
 
@@ -56,6 +68,7 @@ function visible(view) {
   for (let i = Math.max(0, lastBefore(messages.departed, view.from - longest)); i < messages.departed.length; i++) {
     if (messages.departed[i] > view.to) break;
     if (!shownKinds[messages.kind[i]]) continue;
+    if (only >= 0 && messages.source[i] !== only && messages.target[i] !== only) continue;
     if (messages.departed[i] + Math.max(messages.took[i], 0) < view.from) continue;
     found.push(i);
     if (found.length >= ARROWS_MAX) break;
@@ -99,8 +112,8 @@ function lineOf(i, layout) {
   const { view, width } = layout, from = yOf(layout, messages.source[i]), to = yOf(layout, messages.target[i]);
   if (from === null || to === null) return null;
   // An arrow begins and ends at the edges of the nodes' bars, so that it does not cover them.
-  const edge = Math.sign(to - from) * BAND / 2, isClient = [messages.source[i], messages.target[i]].map((one) => one === clients);
-  const y1 = isClient[0] ? from : from + edge, y2 = isClient[1] ? to : to - edge;
+  const edge = Math.sign(to - from) * BAND / 2, hasBar = (/** @type {number} */ name) => (rows.get(name) ?? Infinity) < nodes.length;
+  const y1 = hasBar(messages.source[i]) ? from + edge : from, y2 = hasBar(messages.target[i]) ? to - edge : to;
   const x1 = view.xOf(messages.departed[i], width), arrived = messages.departed[i] + messages.took[i];
   if (messages.took[i] >= 0) return { x1, y1, x2: view.xOf(arrived, width), y2, arrived: true };
   return { x1, y1, x2: x1 + 14, y2: y1 + (y2 - y1) * 0.45, arrived: false };
@@ -126,10 +139,17 @@ function drawArrows(context, layout, found) {
   }
 }
 
+/** Return the colour of a kind of messages. @param {string} kind */
+function colourOf(kind) {
+  if (messages.isRaft) return colour(`message-${kind}`);
+  const request = kind.replace(/_ok$/, "");
+  return tinted(nodeColour(requests.indexOf(request)), request === kind ? 1 : 0.45);
+}
+
 /** @param {number} i @param {Layout} layout */
 function shadeOf(i, layout) {
   const own = layout.rows.find((row) => isOf(i, row));
-  return own === undefined ? colour(`message-${messages.kinds[messages.kind[i]]}`) : colour(isProof(own, layout.anomaly) ? "evidence" : "focus");
+  return own === undefined ? colourOf(messages.kinds[messages.kind[i]]) : colour(isProof(own, layout.anomaly) ? "evidence" : "focus");
 }
 
 /** Return whether an arrow passes through a label.
@@ -248,10 +268,13 @@ function toolbar(bar) {
     box.type = "checkbox";
     box.checked = shownKinds[place];
     box.addEventListener("change", () => { shownKinds[place] = box.checked; invalidate(); });
-    mark.className = `message-${kind}`;
+    always(() => { mark.style.background = colourOf(kind); });
     label.append(box, mark, kind);
     bar.append(label);
   });
+  const choice = /** @type {HTMLSelectElement} */ (document.getElementById("messages-node"));
+  choice.append(...parties.map((name) => new Option(name, String(names.indexOf(name)))));
+  choice.addEventListener("change", () => { only = Number(choice.value); invalidate(); });
 }
 
 /** Set up a space-time diagram that shows the interval of `view`. `choose` picks the messages to draw.
@@ -268,19 +291,21 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
     const width = plot.clientWidth, bars = rowsOf(), bands = named(begin(width, canvas.clientHeight), view, width);
     found = choose(bars);
     const hasClients = !isNamed || found.some((i) => messages.source[i] === clients || messages.target[i] === clients);
-    const apart = isNamed ? TOLD_ROW : ROW, rowsAt = TOP + bands.height + 4, clientsAt = rowsAt + bars.length * (BAR + 4) + 6;
-    const nodesAt = clientsAt + (hasClients ? apart - BAND / 2 : BAND / 2), bottom = nodesAt + (nodes.length - 1) * apart + BAND / 2 + 6;
+    const apart = Math.max(Math.min(isNamed ? TOLD_ROW : ROW, Math.floor(HEIGHT / parties.length)), ROW_MIN);
+    const rowsAt = TOP + bands.height + 4, clientsAt = rowsAt + bars.length * (BAR + 4) + 6;
+    const nodesAt = clientsAt + (hasClients ? apart - BAND / 2 : BAND / 2), bottom = nodesAt + (parties.length - 1) * apart + BAND / 2 + 6;
     layout = { view, width, anomaly: isNamed ? 0 : picked.anomaly, rows: bars, rowsAt, clientsAt, nodesAt, apart };
     const context = begin(width, bottom + AXIS);
     view.drawTicks(context, width, TOP, bottom, isNamed ? anomalies[0].at : null);
     shadeFaults(context, view, width, TOP + bands.height, bottom);
     drawFaults(context, view, width, TOP, bands.found);
     if (hasClients) rowLabel(context, "clients", clientsAt);
-    for (const { name } of nodes)
+    for (const name of parties)
       rowLabel(context, name, yOf(layout, names.indexOf(name)) ?? 0, isNamed && anomalies[0].nodes.includes(name) ? "evidence" : "ink");
     clipped(context, GUTTER, 0, plotWidth(width), bottom, () => {
       context.fillStyle = colour("muted");
       if (hasClients) context.fillRect(GUTTER, clientsAt - 0.5, plotWidth(width), 1);
+      for (const name of services) context.fillRect(GUTTER, (yOf(layout, names.indexOf(name)) ?? 0) - 0.5, plotWidth(width), 1);
       nodes.forEach((node, place) => drawLife(context, view, width, place, (yOf(layout, names.indexOf(node.name)) ?? 0) - BAND / 2));
       markMoment(context, view, width, TOP + bands.height, bottom, layout.anomaly);
       drawArrows(context, layout, found);
