@@ -90,7 +90,7 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
         BadOption: The workload has no such option, or the option cannot have that value.
     """
     chosen, given = _find(which), settings or {}
-    known = [one.name for one in options(chosen)] if given else []
+    known = [one.name for one in all_options(chosen)] if given else []
     for foreign in sorted(given.keys() - known):
         raise BadOption(foreign, f"unknown option; {chosen.name} has {', '.join(known)}")
     clients(given)
@@ -124,17 +124,21 @@ def about(which: str | Workload) -> str:
 
 
 def options(which: str | Workload) -> tuple[Option, ...]:
-    """Return all options of a workload; those that every workload has come last.
+    """Return the options of a workload but its limits; those that every workload has come last.
 
     Raises:
         UnknownWorkload: No workload has that name.
         BadOption: One of its options has the name of one that every workload has.
     """
-    chosen = _find(which)
-    own, shared = options_of(chosen, Workload), (*limit_options(chosen), *options_of(CLIENTS))
+    own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
     for name in sorted({one.name for one in own} & {one.name for one in shared}):
         raise BadOption(name, "every workload has this option already; give yours another name")
     return (*own, *shared)
+
+
+def all_options(which: str | Workload) -> tuple[Option, ...]:
+    """Return ``options``, and then the limits on the workload's figures; raises like it."""
+    return (*options(which), *limit_options(_find(which)))
 
 
 def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
@@ -147,8 +151,8 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
         BadOption: The workload has no such option, or the option cannot have that value.
     """
     if which is None:
-        return settings_of(texts, (*limit_options(None), *options_of(CLIENTS)), "every workload")
-    return settings_of(texts, options(which), _find(which).name)
+        return settings_of(texts, (*options_of(CLIENTS), *limit_options(None)), "every workload")
+    return settings_of(texts, all_options(which), _find(which).name)
 
 
 def all_checkers(chosen: Workload) -> tuple[Checker, ...]:

@@ -17,7 +17,7 @@ from hearsay.limits import not_one_of
 from hearsay.loading import names_code
 from hearsay.user_workloads import load_workload, require_complete, stock_name, workloads_of
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, is_stock, options
+from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, all_options, is_stock
 from hearsay.workloads.generators.base import Context, Invoke
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
@@ -75,7 +75,9 @@ def _describe(chosen: Workload) -> None:
     print_columns(list(_calls(chosen)))
     print(f"\nCheckers: {', '.join(checker.name for checker in all_checkers(chosen))}.")
     print("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
-    print_columns([(one.name, str(one.default), one.range, one.meaning) for one in options(chosen)])
+    print_columns(
+        [(one.name, str(one.default), one.range, one.meaning) for one in all_options(chosen)]
+    )
     print("\nEvery workload also has --rate, --timeout and --concurrency.")
 
 
@@ -88,7 +90,7 @@ def _as_json(chosen: Workload) -> dict[str, Any]:
         "checkers": [checker.name for checker in all_checkers(chosen)],
         "options": [
             {"name": one.name, "default": one.default, "range": one.range, "meaning": one.meaning}
-            for one in options(chosen)
+            for one in all_options(chosen)
         ],
     }
 
