@@ -60,7 +60,7 @@ nav:
       - databases/mariadb.md
       - databases/mongodb.md
       - databases/redis.md
-      - databases/maelstrom.md
+  - Coming from Maelstrom: maelstrom.md
   - Hearsay as a library: library.md
   - In your own tests: pytest.md
   - Reference: reference.md

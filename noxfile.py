@@ -106,7 +106,7 @@ def browser(session: nox.Session) -> None:
 
 @nox.session
 def databases(session: nox.Session) -> None:
-    """Test etcd, PostgreSQL, MariaDB, MongoDB and Redis, and compare with the known verdicts.
+    """Test the bundled databases and Maelstrom's challenges, and compare with known verdicts.
 
     Arguments are names of systems: only these are tested.
     """

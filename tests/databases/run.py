@@ -10,15 +10,20 @@ import shlex
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from hearsay.exit_codes import ExitCode
+from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
 from tests.hearsay.cli.hearsay import command
 
 ATTEMPTS: Final = 3
 """The number of seeds to try for a known anomaly, since the timing of live runs varies."""
+
+AT_ONCE: Final = 3
+"""The number of light trials that run at the same time."""
 
 JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
 """The exit codes of a run that reached a verdict.
@@ -43,11 +48,17 @@ class Trial:
     found: str = ""
     programs: str = ""
 
+    @property
+    def system(self) -> str:
+        return shlex.split(self.arguments)[1]
 
-_GOSSIP: Final = (
-    "--set bin='python3 tests/hearsay/systems/maelstrom/gossiping.py' --workload broadcast"
-)
-_ONCE: Final = _GOSSIP.replace(".py'", ".py --once'")
+    @property
+    def is_light(self) -> bool:
+        """Return whether it can share the machine: it needs little, and limits no latency."""
+        return self.system == "maelstrom" and "stable-latency" not in self.arguments
+
+
+_CHALLENGES: Final = challenges()
 _UDP: Final = "--system tests/hearsay/systems/over_udp.py --network hosts --faults partition"
 _ETCD_ON_HOSTS: Final = "--system etcd --network hosts --time 35"
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
@@ -175,8 +186,9 @@ TRIALS: Final = (
     Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
-    Trial(f"--system maelstrom {_GOSSIP} --faults partition,lossy,pause,skew --time 15"),
-    Trial(f"--system maelstrom {_ONCE} --faults partition,lossy --time 15", "lost-element"),
+    *map(Trial, dict.fromkeys(_CHALLENGES.values())),
+    *(Trial(with_mistake(_CHALLENGES[name], mistake), found) for name, mistake, found in MISTAKES),
+    Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,skew"),
 )
 
 
@@ -228,20 +240,25 @@ def main() -> int:
 
     Arguments are names of systems: only these are run.
     """
-    wrong = 0
-    for trial in TRIALS:
-        if len(sys.argv) > 1 and shlex.split(trial.arguments)[1] not in sys.argv[1:]:
-            continue
-        if trial.programs and trial.programs not in os.environ:
-            print(f"skip  hearsay run {trial.arguments}: ${trial.programs} is not set")
-            continue
-        result = attempt(trial)
-        wrong += not result.is_expected
-        print("ok   " if result.is_expected else "WRONG", "hearsay run", trial.arguments)
-        print(f"      run {result.runs}: {result.headline}", flush=True)
-        if not result.is_expected:
-            print(f"      expected: {trial.found or 'Valid'}\n{result.said}", end="", flush=True)
-    return wrong
+    chosen = [trial for trial in TRIALS if trial.system in (sys.argv[1:] or [trial.system])]
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        light = sum(pool.map(is_wrong, [trial for trial in chosen if trial.is_light]))
+    return light + sum(is_wrong(trial) for trial in chosen if not trial.is_light)
+
+
+def is_wrong(trial: Trial) -> bool:
+    """Run ``trial``, print how it ended, and return whether its verdict was unexpected."""
+    if trial.programs and trial.programs not in os.environ:
+        print(f"skip  hearsay run {trial.arguments}: ${trial.programs} is not set")
+        return False
+    result = attempt(trial)
+    said = f"hearsay run {trial.arguments}\n      run {result.runs}: {result.headline}\n"
+    if result.is_expected:
+        print(f"ok    {said}", end="", flush=True)
+    else:
+        expected = trial.found or "Valid"
+        print(f"WRONG {said}      expected: {expected}\n{result.said}", end="", flush=True)
+    return not result.is_expected
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Each bundled system has a page in the docs, which quotes the verdict on a recorded run."""
+"""Each bundled database has a page in the docs, which quotes the verdict on a recorded run."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"
-SYSTEMS = sorted(path.stem for path in (ROOT / "hearsay/systems/bundled").glob("[a-z]*.py"))
+BUNDLED = (ROOT / "hearsay/systems/bundled").glob("[a-z]*.py")
+SYSTEMS = sorted({path.stem for path in BUNDLED} - {"maelstrom"})
 
 
 @pytest.mark.parametrize("system", SYSTEMS)

@@ -1,0 +1,48 @@
+"""The commands of the page "Coming from Maelstrom", and the wrong nodes that each must catch."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from typing import Final
+
+from tests.processes import ROOT
+
+MISTAKES: Final = (
+    ("1", "EchoesTheFirst", "echo"),
+    ("2", "OmitsItsName", "duplicate"),
+    ("3a", "ForgetsMessages", "lost"),
+    ("3b", "NeverRelays", "lost"),
+    ("3c", "NeverRetries", "lost"),
+    ("3d", "NeverBatches", "msgs-per-op"),
+    ("3e", "BatchesTooLong", "stable-latency"),
+    ("4", "TrustsStaleReads", "final"),
+    ("4", "AddsWithoutCas", "final"),
+    ("5a", "InventsOffsets", "999999"),
+    ("5b", "KeepsItsOwnLogs", "inconsistent-offsets"),
+    ("6a", "AbortsLongTransactions", "availability"),
+    ("6b", "NeedsALeader", "availability"),
+    ("6c", "CommitsFirstWrites", "G1b"),
+    ("g-set", "KeepsElementsToItself", "lost"),
+    ("pn-counter", "MergesEqualDeltas", "final"),
+    ("lin-kv", "CachesReads", "not linearizable"),
+    ("txn-list-append", "ReadsLocally", "G-single"),
+)
+"""Each row has a challenge, a class of ``wrong.py``, and a text that the verdict must contain."""
+
+_COMMAND: Final = re.compile(r"^# (\S+): .*\nhearsay run (.*)$", re.MULTILINE)
+
+
+def challenges() -> dict[str, str]:
+    """Map each challenge of the page to its arguments of ``hearsay run``."""
+    page = (ROOT / "docs" / "maelstrom.md").read_text(encoding="utf-8")
+    return dict(_COMMAND.findall(re.sub(r"\\\n +", "", page)))
+
+
+def with_program(arguments: str, program: str) -> str:
+    """Replace the program in a challenge's arguments."""
+    return re.sub(r"bin=\S+", lambda _: shlex.quote(f"bin={program}"), arguments)
+
+
+def with_mistake(arguments: str, mistake: str) -> str:
+    return with_program(arguments, f"examples/maelstrom/wrong.py {mistake}")
