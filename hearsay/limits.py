@@ -45,7 +45,7 @@ class AllowedRange:
         shown = str(value) if isinstance(value, int) else f"{value:g}"
         if self.least <= value <= self.most and not (self.above and value == self.least):
             return None
-        if self.most < 10:
+        if self.most <= NODES_MAX:
             return f"{shown} is not between {self.least:g} and {self.most:g}"
         if value > self.least:
             return f"{shown} is more than {self.most:,}{self.unit}"

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pkgutil import resolve_name
 from typing import Final
 
+from hearsay.errors import BadInput
+
 BUILT_IN: Final = "gossip-raft"
 """The name of the built-in cluster, which is tested unless ``--system`` names another system."""
 
@@ -28,6 +30,7 @@ class Entry:
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
+        nodes_max: The largest number of its nodes, if that is below the limit for all systems.
     """
 
     module: str
@@ -37,6 +40,7 @@ class Entry:
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
+    nodes_max: int | None = None
 
 
 SYSTEMS: Final[Mapping[str, Entry]] = {
@@ -58,6 +62,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,
+        nodes_max=9,
     ),
 }
 """The systems by their names for ``--system``."""
@@ -69,6 +74,16 @@ class Bug:
 
     summary: str
     needs: str
+
+
+def check_nodes(system: str, nodes: int) -> None:
+    """Raise ``BadInput`` if ``system`` cannot have that many nodes."""
+    entry = SYSTEMS.get(system)
+    if entry and entry.nodes_max and nodes > entry.nodes_max:
+        raise BadInput(
+            f"--nodes: {nodes} is too many for {system}, which has at most {entry.nodes_max};"
+            " other systems (--system) may have more"
+        )
 
 
 def bugs_of(system: str) -> Mapping[str, Bug]:

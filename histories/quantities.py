@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hearsay.histories.op import SECOND
 
 _UNITS: Final = ((SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"))
+_NAMES_MAX: Final = 9
 _PLURAL_ENDING: Final = re.compile(r"(ies|(?<=o)es|s)\b")
 _SINGULAR_CLAUSES: Final = {" that are ": " that is ", " that were ": " that was "}
 
@@ -16,6 +17,19 @@ _SINGULAR_CLAUSES: Final = {" that are ": " that is ", " that were ": " that was
 def join_names(names: Sequence[str]) -> str:
     """Return ``x``, ``x and y`` or ``x, y and z``."""
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+
+
+def by_number(name: str) -> tuple[int, str]:
+    """Return the key that sorts numbered names as people do: n2 before n10."""
+    return len(name), name
+
+
+def list_names(names: Iterable[str]) -> str:
+    """Return "n0, n2, n10"; of many names only the first, and the number of the others."""
+    ordered = sorted(names, key=by_number)
+    if len(ordered) <= _NAMES_MAX:
+        return ", ".join(ordered)
+    return f"{', '.join(ordered[: _NAMES_MAX - 1])} and {len(ordered) - _NAMES_MAX + 1} more"
 
 
 def format_count(number: int, noun: str) -> str:

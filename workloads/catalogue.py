@@ -18,6 +18,7 @@ from hearsay.workloads.client_options import CLIENTS, ClientOptions
 from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.limits import limit_options, limits_of
 from hearsay.workloads.options import Option, Setting, options_of, settings_of, with_settings
+from hearsay.workloads.peers import PEERS
 
 _MODULES: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -76,6 +77,11 @@ class _Workloads(Mapping[str, Workload]):
 
 WORKLOADS: Final[Mapping[str, Workload]] = _Workloads()
 """Each workload with its default options."""
+
+
+def names_of_workloads() -> dict[str, str]:
+    """Map the name of each stock workload to itself, and then other tools' names to ours."""
+    return {name: name for name in WORKLOADS} | {name: it.workload for name, it in PEERS.items()}
 
 
 def _module(name: str) -> ModuleType:

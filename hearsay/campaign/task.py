@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from hearsay.driver.planning import live_options
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
+from hearsay.systems.file import command_for
 
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the
@@ -59,7 +60,7 @@ class Task(Struct, frozen=True, kw_only=True):
     def command(self) -> str:
         """Return the command line that makes this run outside the campaign."""
         if self.live:
-            return self.options().command()
+            return command_for(self.options())
         seeds = f"{self.seed}..{self.seed}"
         words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
         return shlex.join(words)

@@ -28,9 +28,10 @@ def complete_run(context: typer.Context, incomplete: str) -> Completions:
 
 
 def complete_workload(incomplete: str) -> Completions:
-    from hearsay.workloads.catalogue import WORKLOADS, about
+    from hearsay.workloads.catalogue import about, names_of_workloads
 
-    return _beginning_with(incomplete, {name: about(name) for name in WORKLOADS}.items())
+    names = names_of_workloads().items()
+    return _beginning_with(incomplete, ((name, about(ours)) for name, ours in names))
 
 
 def one_of(table: str) -> Callable[[str], Completions]:

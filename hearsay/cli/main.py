@@ -15,6 +15,7 @@ from typing import Annotated, Final, NoReturn
 import typer
 
 from hearsay.cli.inspecting import commands as looking
+from hearsay.cli.maelstrom_flags import translate
 from hearsay.cli.numbers import CheckedCommand
 from hearsay.cli.running import commands as running
 from hearsay.garbage_collection import collect_seldom
@@ -104,6 +105,8 @@ def main() -> None:
     except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".
         if (show := getattr(error, "show", None)) is not None:  # Raised by Typer for wrong usage.
             show()
+            for hint in translate(sys.argv[1:]):
+                print(hint, file=sys.stderr)
             _end(USAGE)
         from hearsay.cli.failures import explain_failure
         from hearsay.cli.terminal import print_error

@@ -203,7 +203,8 @@ def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
     described = option.help
     if live and option.default:
         described += f"  [default: {option.format_value(option.default)}]"
-    kind = bool if option.type is bool else option.typed_as | None
+    typed_as = str if option.typed_as == int | str else option.typed_as  # Typer takes no unions.
+    kind = bool if option.type is bool else typed_as | None
     shown = typer.Option(
         f"--{option.name}",
         help=described,

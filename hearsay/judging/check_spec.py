@@ -38,7 +38,7 @@ from hearsay.histories.values import freeze
 from hearsay.limits import not_one_of
 from hearsay.loading import load, names_code
 from hearsay.workloads.errors import BadOption
-from hearsay.workloads.peers import PEERS, PeerTest, meant_by
+from hearsay.workloads.peers import PeerTest, meant_by
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
@@ -334,7 +334,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
         if peer.workload not in catalogue.WORKLOADS:
             if asked.model is not None:
                 raise BadInput(f"--model: {not_one_of(name, MODELS)}")
-            known = dict.fromkeys((*catalogue.WORKLOADS, *PEERS))
+            known = catalogue.names_of_workloads()
             where = "--workload" if asked.workload is not None else "the workload of the journal"
             raise BadInput(f"{where}: {not_one_of(name, known)}")
         chosen = catalogue.WORKLOADS[peer.workload]

@@ -39,7 +39,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.systems.file import prepare, with_defaults
+from hearsay.systems.file import command_for, prepare, with_defaults
 from hearsay.systems.interface.system import System
 from hearsay.wall_clock import RunClock, fresh_seed
 from hearsay.workloads.base import Workload
@@ -162,7 +162,7 @@ def make_run(
     system, options = prepare(options, schedule)
     samples = samples_for(checkers_of(options), options.time_s, options.rate_hz)
     clock, arguments = RunClock(), () if campaign else tuple(sys.argv[1:])
-    record = record_of(options, options.command(), arguments, clock.began_at, campaign=campaign)
+    record = record_of(options, command_for(options), arguments, clock.began_at, campaign=campaign)
     run = store.create(record)
     has_failed = False
     try:

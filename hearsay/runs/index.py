@@ -23,6 +23,7 @@ from hearsay.files import read_json
 from hearsay.runs.store import CAMPAIGNS, RunDirectory
 from hearsay.system_table import BUILT_IN
 from hearsay.wall_clock import utc_now
+from hearsay.workloads.peers import PEERS
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
 LAYOUT: Final = 5
@@ -84,6 +85,7 @@ class RunFilter:
     """Conditions on runs.  A run must meet all criteria that are not ``None``.
 
     Attributes:
+        workload: One of our names includes the runs that were asked for by other tools' names.
         fault: A kind of fault that the run's options name, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
         since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
@@ -363,7 +365,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
     options = record.options
     return RunSummary(
         name=name,
-        workload=options.workload,
+        workload=options.workload_alias or options.workload,
         started=record.started,
         seed=options.seed,
         nodes=options.nodes,
@@ -413,9 +415,12 @@ def _condition(which: RunFilter) -> tuple[str, tuple[str, ...]]:
 
 
 def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
-    for column in ("verdict", "workload", "campaign"):
+    for column in ("verdict", "campaign"):
         if (value := getattr(which, column)) is not None:
             yield f"{column} = ?", (value,)
+    if which.workload is not None:
+        aliases = [name for name, peer in PEERS.items() if peer.workload == which.workload]
+        yield f"workload in (?{', ?' * len(aliases)})", (which.workload, *aliases)
     if which.bug == "none":
         yield "bug = ''", ()
     elif which.bug == "any":

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
@@ -17,6 +17,7 @@ from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.seeds import derive
 from hearsay.system_table import BUILT_IN
+from hearsay.workloads.peers import PEERS
 
 ALL: Final = "all"
 """The value of ``--faults`` that stands for every kind that the system supports."""
@@ -71,9 +72,12 @@ class RunOption:
     @property
     def typed_as(self) -> Any:
         """Return the type in which users give the option, such as ``str`` for a list of faults."""
-        return {"faults": str, "workload_options": list[str], "settings": list[str]}.get(
-            self.field, self.type
-        )
+        return {
+            "faults": str,
+            "concurrency": int | str,
+            "workload_options": list[str],
+            "settings": list[str],
+        }.get(self.field, self.type)
 
     def format_value(self, value: Any) -> str:
         """Return ``value`` as people would type it."""
@@ -101,6 +105,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     ] = "register"
     workload_place: str | None = None
     """Where the user's code defines the workload (see ``user_workloads``); ``None`` for stock."""
+    workload_alias: str | None = None
+    """Another tool's name by which the user asked for the workload, such as "g-counter"."""
     system: Annotated[
         _SystemName,
         RunOption(
@@ -177,7 +183,14 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             help="Seconds for which clients work and faults are injected.", name="time", unit=" s"
         ),
     ] = 30.0
-    concurrency: Annotated[int, RunOption(help="Number of concurrent clients.")] = 10
+    concurrency: Annotated[
+        int,
+        RunOption(
+            help="Number of concurrent clients, or 2n for two per node. Unless you set it, each "
+            "node has at least one.",
+            metavar="NUMBER[n]",
+        ),
+    ] = 10
     client_processes: Annotated[
         int,
         RunOption(
@@ -241,13 +254,22 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         """Return the independent random generator named by ``path``, such as ("workload",)."""
         return derive(self.reseeded.get("/".join(path), self.seed), *path)
 
-    def command(self) -> str:
-        """Return the ``hearsay run`` command for these options, omitting default values."""
+    def command(self, spelled: Collection[str] = ()) -> str:
+        """Return the ``hearsay run`` command for these options, omitting default values.
+
+        The options whose names are in ``spelled`` stand there whatever their values are.
+        """
         chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
-        given = {option.field: value for option, value in chosen if value != option.default}
+        given = {
+            option.field: value
+            for option, value in chosen
+            if value != option.default or option.name in spelled
+        }
+        if self.schedule is not None:  # The file names the faults.
+            given.pop("faults", None)
         if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
-        given["workload_place"] = self.workload_place
+        given |= {"workload_place": self.workload_place, "workload_alias": self.workload_alias}
         return shlex.join(("hearsay", "run", *as_arguments(given)))
 
 
@@ -273,6 +295,10 @@ def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     place = given.get("workload_place")
     if place is not None and not place.endswith("]"):  # A system finds its own by their names.
         given = {**given, "workload": place}
+    if (alias := given.get("workload_alias")) in PEERS:
+        preset, all_set = PEERS[alias].settings, given.get("workload_options", {})
+        others = {name: value for name, value in all_set.items() if preset.get(name) != value}
+        given = {**given, "workload": alias, "workload_options": others}
     for option in OPTIONS.values():
         match given.get(option.field):
             case None | False:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from types import NoneType
@@ -16,10 +17,10 @@ from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
 from hearsay.loading import names_code
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
-from hearsay.system_table import BUILT_IN, bugs_of
+from hearsay.system_table import BUILT_IN, bugs_of, check_nodes
 from hearsay.user_workloads import absolute, load_workload
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import WORKLOADS, clients, settings, workload
+from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.options import Setting
@@ -54,12 +55,16 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     preset: Mapping[str, Setting] = {}
     if isinstance(chosen, str) and not names_code(chosen):
         peer = meant_by(chosen, is_foreign=False)
+        if peer.workload != chosen:
+            given["workload_alias"] = chosen
         given["workload"] = chosen = peer.workload
         preset = peer.settings
     elif isinstance(chosen, str):
         given["workload_place"] = absolute(chosen)
         chosen = load_workload(given["workload_place"], settings_in(typed))
         given["workload"] = chosen.name
+    if isinstance(given.get("concurrency"), str):
+        given["concurrency"] = _count_clients(given["concurrency"], given.get("nodes"))
     for option in OPTIONS.values():
         if option.field in given:
             given[option.field] = _value(option, given[option.field], chosen)
@@ -90,6 +95,17 @@ def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
         return msgspec.convert(value, option.type)
     except msgspec.ValidationError as error:
         raise BadInput(f"--{option.name}: {error}") from error
+
+
+def _count_clients(text: str, nodes: object) -> int:
+    """Parse a number of clients, "8", or a number for each of the ``nodes``, "2n"."""
+    if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", text)) is None:
+        raise BadInput(f"--concurrency: {text!r} is neither a whole number nor one per node, as 2n")
+    if not found[2]:
+        return int(found[1])
+    if not isinstance(nodes, int):
+        raise BadInput(f"--concurrency: {text} needs the number of nodes; add --nodes")
+    return int(found[1]) * nodes
 
 
 def _kinds(text: str) -> list[str]:
@@ -136,6 +152,7 @@ def check_options(options: RunOptions) -> None:
         value = getattr(options, option.field)
         if isinstance(value, int | float) and not isinstance(value, bool):
             check_number(name, value)
+    check_nodes(options.system, options.nodes)
     if options.time_s * options.rate_hz > OPERATIONS_MAX:
         calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"
         raise BadInput(
@@ -186,6 +203,6 @@ def _named() -> Iterator[None]:
     try:
         yield
     except UnknownWorkload as error:
-        raise BadInput(f"--workload: {not_one_of(error.name, WORKLOADS)}") from error
+        raise BadInput(f"--workload: {not_one_of(error.name, names_of_workloads())}") from error
     except BadOption as error:
         raise BadInput(f"--option: {error}") from error

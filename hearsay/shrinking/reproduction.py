@@ -18,6 +18,7 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
+from hearsay.systems.file import command_for, own_defaults
 
 RUNS_MAX: Final = 30
 """The test makes at most this many runs."""
@@ -49,7 +50,7 @@ def describe_size(candidate: Candidate) -> str:
 
 def command_of(options: RunOptions, schedule: Path) -> str:
     """Return the command that makes a run with these options and the faults in that file."""
-    return replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule)).command()
+    return command_for(replace(options, schedule=str(schedule)))
 
 
 def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
@@ -115,11 +116,12 @@ def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     place = options.workload_place
     workload = options.workload if place is None or place.endswith("]") else place
     yield "system", options.system.removeprefix(f"{folder}/")
-    yield "workload", workload.removeprefix(f"{folder}/")
+    yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
+    spelled = own_defaults(options)
     for option in OPTIONS.values():
         value = getattr(options, option.field)
-        is_set = value not in (option.default, {})
+        is_set = value not in (option.default, {}) or option.name in spelled
         if is_set and option.name not in ("system", "workload", "nodes", "faults"):
             yield option.plural if option.name == "option" else option.identifier, value
 

@@ -96,7 +96,31 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(workload, Workload):
         where = SYSTEMS[name].module if name in SYSTEMS else name
         workload = place_in(where, workload)
-    return {"workload": workload, **chosen, "nodes": count_nodes(system, chosen.get("nodes"))}
+    nodes = count_nodes(system, chosen.get("nodes"))
+    if isinstance(chosen.get("concurrency"), str):  # It may be a multiple of the nodes.
+        nodes = nodes or OPTIONS["nodes"].default
+    return {"workload": workload, **_defaults_of(system, nodes), **chosen, "nodes": nodes}
+
+
+def command_for(options: RunOptions) -> str:
+    """Return the command that repeats a run; raise ``BadInput`` if its system cannot be loaded."""
+    return options.command(spelled=own_defaults(options))
+
+
+def own_defaults(options: RunOptions) -> Collection[str]:
+    """Return the names of options that a repetition must spell, even if they look like defaults."""
+    return _defaults_of(with_settings(load_system(options.system), options.settings), options.nodes)
+
+
+def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
+    """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
+    defaults: dict[str, Any] = {
+        "faults": system.default_faults,
+        "timeout": system.default_timeout_ms,
+    }
+    if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
+        defaults["concurrency"] = nodes  # Each node gets a client.
+    return {name: value for name, value in defaults.items() if value is not None}
 
 
 def _workload_for(system: System, wanted: object) -> object:

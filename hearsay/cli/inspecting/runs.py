@@ -27,7 +27,7 @@ from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunInde
 from hearsay.runs.pruning import GIB, LARGE, MIB, prune
 from hearsay.system_table import BUILT_IN, bugs_of
 from hearsay.wall_clock import utc_now
-from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.catalogue import names_of_workloads
 
 _AGO: Final = re.compile(r"(\d{1,9})([mhd])")
 _UNITS: Final = {"m": "minutes", "h": "hours", "d": "days"}
@@ -153,8 +153,9 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
     A name counts as known if Hearsay defines it or a stored run uses it.
     """
     workload, fault, bug, campaign = which.workload, which.fault, which.bug, which.campaign
-    if workload and workload not in WORKLOADS and not index.count(RunFilter(workload=workload)):
-        raise BadInput(f"--workload: {not_one_of(workload, WORKLOADS)}")
+    known = names_of_workloads()
+    if workload and workload not in known and not index.count(RunFilter(workload=workload)):
+        raise BadInput(f"--workload: {not_one_of(workload, known)}")
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
         raise BadInput(f"--fault: {not_one_of(fault, FAULT_KINDS)}")
     if (

@@ -17,8 +17,17 @@ from hearsay.limits import not_one_of
 from hearsay.loading import names_code
 from hearsay.user_workloads import load_workload, require_complete, stock_name, workloads_of
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import WORKLOADS, about, all_checkers, all_options, is_stock
+from hearsay.workloads.catalogue import (
+    WORKLOADS,
+    about,
+    all_checkers,
+    is_stock,
+    names_of_workloads,
+    all_options,
+    workload,
+)
 from hearsay.workloads.generators.base import Context, Invoke
+from hearsay.workloads.peers import meant_by
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
 SAMPLE: Final = 1000
@@ -36,17 +45,26 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     known = _known(system)
     if name is not None and names_code(name):
         known = {name: load_workload(name)}
+    ours = set(map(stock_name, known))
+    others = [other for other, stock in names_of_workloads().items() if stock in ours]
+    others = [other for other in others if other not in known]
     if name is not None and name not in known:
-        raise BadInput(not_one_of(name, known))
+        if name not in others:
+            raise BadInput(not_one_of(name, (*known, *others)))
+        known[name] = _stock(name)
     if as_json:
         shown = (
             [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
         )
         print(json.dumps(shown, indent=2))
     elif name is not None:
+        if stock_name(name) != name and is_stock(known[name]):
+            print(f"{name} is the workload {known[name].name}, with the defaults below.\n")
         _describe(known[name])
     else:
         print_columns([(listed, about(each).splitlines()[0]) for listed, each in known.items()])
+        if others:
+            print(f"\nThese names work, too: {', '.join(others)}.")
         for each in known.values():
             if not is_stock(each):
                 print(f"\n{each.name}")
@@ -63,10 +81,13 @@ def _known(system: str | None) -> dict[str, Workload]:
     for name, each in (workloads_of(load_system(system)) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
             raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")
-        known[name] = (
-            WORKLOADS[stock_name(name)] if isinstance(each, str) else require_complete(each)
-        )
+        known[name] = _stock(name) if isinstance(each, str) else require_complete(each)
     return known
+
+
+def _stock(name: str) -> Workload:
+    peer = meant_by(name, is_foreign=False)
+    return workload(peer.workload, peer.settings)
 
 
 def _describe(chosen: Workload) -> None:

@@ -18,6 +18,7 @@ from hearsay.cli.options import (
     takes_run_options,
 )
 from hearsay.lab.cli.cluster import commands as clusters
+from hearsay.system_table import BUILT_IN, check_nodes
 
 ExploreOption = Annotated[
     str,
@@ -167,6 +168,7 @@ def explore(
     """
     from hearsay.lab.cli.explore import ExploreOptions, run_explore
 
+    check_nodes(BUILT_IN, nodes or 1)
     chosen = ExploreOptions(
         nodes=nodes,
         entries=entries,

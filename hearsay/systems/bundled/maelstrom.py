@@ -117,6 +117,7 @@ class Maelstrom(System):
         *("register", "cas-register", "read-modify-write", "causal", "echo", "unique-ids", *SETS),
         *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
     )
+    default_workload, default_faults, default_timeout_ms = "lin-kv", (), 5_000
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     messages = "lines"
     bin: str = ""

@@ -162,6 +162,8 @@ class System(abc.ABC):
         default_workload: The name of the workload unless a run names ``--workload``; by default
             the first of ``workloads``.
         default_nodes: The number of nodes unless a run names ``--nodes``.
+        default_faults: The kinds of faults unless a run names ``--faults``; ``()`` is none.
+        default_timeout_ms: How long a client waits for an answer unless a run names ``--timeout``.
     """
 
     network: str = "proxies"
@@ -189,6 +191,8 @@ class System(abc.ABC):
     connect_timeout_s: float = 15.0
     default_workload: str | None = None
     default_nodes: int | None = None
+    default_faults: Sequence[str] | None = None
+    default_timeout_ms: int | None = None
 
     @property
     def promises(self) -> str:

@@ -100,7 +100,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ("matrix = []", "1: matrix: is missing, so"),
         ("a = ", "1: not TOML: Invalid value"),
         (MATRIX + "x = [", "4: not TOML"),
-        (MATRIX + "\nnodes = [0]", "5: matrix[1].nodes: 0 is not between 1 and 9"),
+        (MATRIX + "\nnodes = [0]", "5: matrix[1].nodes: 0 is not between 1 and 50"),
         (MATRIX + 'nodes = ["three"]', "4: matrix[1].nodes[1]: Expected `int`, got `str`"),
         (MATRIX + MATRIX + "node = [3]", "7: matrix[2].node: unknown field"),
         (

@@ -9,6 +9,7 @@ import typer
 
 from hearsay.cli.completion import complete_bug
 from hearsay.cli.options import JsonOption
+from hearsay.system_table import BUILT_IN, check_nodes
 
 app = typer.Typer(
     help="Run and change a cluster by hand.", no_args_is_help=True, rich_markup_mode=None
@@ -52,6 +53,7 @@ def cluster_up(
     """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
     from hearsay.lab.cli.cluster.up import up
 
+    check_nodes(BUILT_IN, nodes)
     raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, tls=tls, rebuild=rebuild))
 
 
