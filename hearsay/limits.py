@@ -14,6 +14,7 @@ from difflib import get_close_matches
 from typing import Final
 
 from hearsay.errors import BadInput
+from hearsay.histories.quantities import by_number
 
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000
@@ -107,8 +108,7 @@ def require_known(option: str, wanted: Sequence[object], known: Iterable[object]
     """Raise ``BadInput``, naming ``option``, if a value in ``wanted`` is not in ``known``."""
     if not wanted:
         return
-    # Shorter names come first, so that k2 stands before k10.
-    names = sorted(set(map(str, known)), key=lambda name: (len(name), name))
+    names = sorted(set(map(str, known)), key=by_number)
     for name in map(str, wanted):
         if name not in names:
             more = f" and {len(names) - _NAMES_MAX:,} more" if len(names) > _NAMES_MAX else ""

@@ -9,14 +9,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Sequence
+from functools import lru_cache
 from itertools import combinations
 from typing import Final
 
+from hearsay.histories.quantities import by_number, list_names
 from hearsay.nemesis.errors import ImpossibleShape
 from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import NodeId
 
 RING_MIN = 4
+_READABLE_MAX: Final = 20
 _CUT: Final = re.compile(r"(\w+) (<?-x->) (\w+)")
 
 
@@ -83,6 +86,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     )
 
 
+@lru_cache(maxsize=64)  # Callers ask for each operation, and 50 nodes have 2,450 links.
 def cuts_in(words: str) -> tuple[Link, ...]:
     """Parse a text that contains the output of ``describe_cuts``; return the cut links, sorted."""
     found = set[Link]()
@@ -103,12 +107,20 @@ def describe_cuts(links: Iterable[Link]) -> str:
     """Return the links as sorted text: ``n0 <-x-> n1`` if cut both ways, else ``n2 -x-> n0``."""
     cut = frozenset(links)
     said = []
-    for link in sorted(cut):
+    for link in sorted(cut, key=lambda link: (by_number(link.source), by_number(link.target))):
         if Link(link.target, link.source) not in cut:
             said.append(f"{link.source} -x-> {link.target}")
-        elif link.source < link.target:
+        elif by_number(link.source) < by_number(link.target):
             said.append(f"{link.source} <-x-> {link.target}")
     return ", ".join(said) or "nothing to cut"
+
+
+def abridge_cuts(words: str) -> str:
+    """Shorten a text in which ``describe_cuts`` has listed more links than people would read."""
+    cuts = list(_CUT.finditer(words))
+    if len(cuts) <= _READABLE_MAX:
+        return words
+    return f"{words[: cuts[2].end()]} and {len(cuts) - 3:,} more{words[cuts[-1].end() :]}"
 
 
 def describe_silence(links: Collection[Link]) -> str:
@@ -129,5 +141,5 @@ def describe_silence(links: Collection[Link]) -> str:
                 continue  # The same cut was reported from its other side.
             does, is_ = ("does", "is") if len(nodes) == 1 else ("do", "are")
             how = f"{is_} cut off from" if is_mutual else f"{does} not hear"
-            said.append(f"{', '.join(nodes)} {how} {', '.join(silent)}")
+            said.append(f"{list_names(nodes)} {how} {list_names(silent)}")
     return "; ".join(said)

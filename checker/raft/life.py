@@ -20,6 +20,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Voted,
 )
+from hearsay.histories.quantities import by_number
 
 POINTS_MAX: Final = 4_000
 
@@ -105,7 +106,7 @@ def cluster_life(
 ) -> ClusterLife:
     """Summarize the traces; ``points_max`` (>= 2, or None) caps each time series' length."""
     assert points_max is None or points_max >= 2, points_max
-    lives = {node: _Life(node) for node in sorted(traces)}
+    lives = {node: _Life(node) for node in sorted(traces, key=by_number)}
     for node, life in lives.items():
         for event in traces[node]:
             life.take(event)

@@ -29,6 +29,7 @@ from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.quantities import by_number
 
 Json: TypeAlias = "int | float | str | dict[str, Json]"
 
@@ -66,14 +67,16 @@ def _events(
         0,
     )
     names = {CLIENTS: "clients", FAULTS: "faults"}
-    names |= {FIRST_NODE + number: node for number, node in enumerate(sorted(traces))}
+    names |= {
+        FIRST_NODE + number: node for number, node in enumerate(sorted(traces, key=by_number))
+    }
     for process, name in names.items():
         yield {"ph": "M", "name": "process_name", "pid": process, "tid": 0, "args": {"name": name}}
         order: dict[str, Json] = {"sort_index": process}
         yield {"ph": "M", "name": "process_sort_index", "pid": process, "tid": 0, "args": order}
     yield from _operations(history.ops, end)
     yield from _faults(history.faults)
-    for number, node in enumerate(sorted(traces)):
+    for number, node in enumerate(sorted(traces, key=by_number)):
         yield from _node(FIRST_NODE + number, traces[node], end)
 
 

@@ -16,6 +16,7 @@ from operator import attrgetter
 
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Stopped
 from hearsay.histories.cluster.trace_words import describe_event
+from hearsay.histories.quantities import by_number
 from hearsay.judging.messages import Arrow
 from hearsay.report.wording import visible
 
@@ -74,7 +75,7 @@ def _steps(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -
     begin, end = min(times, default=0), max(times, default=0)
     steps += [
         _Step(at=event.at, order=0, host=node, text=describe_event(event))
-        for node in sorted(traces)
+        for node in sorted(traces, key=by_number)
         for event in traces[node]
         if begin <= event.at <= end and isinstance(event, Booted | RoleChanged | Stopped)
     ]

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.quantities import seconds
+from hearsay.histories.quantities import by_number, list_names, seconds
 from hearsay.nemesis.partition import cuts_in
 
 
@@ -73,4 +73,4 @@ def _suffered(fault: FaultWindow, node: str) -> str:
 
 
 def _names(nodes: set[str]) -> str:
-    return " and ".join(sorted(nodes))
+    return " and ".join(sorted(nodes, key=by_number)) if len(nodes) <= 4 else list_names(nodes)

@@ -15,7 +15,7 @@ from hearsay.histories.cluster.poll import UNANSWERED
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import SECOND, Op
 from hearsay.histories.pairing import UNFINISHED
-from hearsay.histories.quantities import format_count
+from hearsay.histories.quantities import format_count, list_names
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 
@@ -87,6 +87,7 @@ def _missed_rate(options: RunOptions, made: int, seconds: float) -> Iterator[str
 def _silent_nodes(
     options: RunOptions, calls: Sequence[Op], undisturbed: Sequence[Op]
 ) -> Iterator[str]:
+    unasked = []
     for node in (f"n{number}" for number in range(options.nodes)):
         if any(call.node == node and isinstance(call.outcome, Ok) for call in calls):
             continue
@@ -99,7 +100,10 @@ def _silent_nodes(
                 f" (most often: {reasons.most_common(1)[0][0]})"
             )
         elif not ends and options.concurrency < options.nodes:
-            yield f"{node} answered nothing: no client asked it; raise --concurrency"
+            unasked.append(node)
+    if unasked:
+        whom = "it" if len(unasked) == 1 else "them"
+        yield f"{list_names(unasked)} answered nothing: no client asked {whom}; raise --concurrency"
 
 
 def _standstill(faults: Sequence[FaultWindow], calls: Sequence[Op]) -> Iterator[str]:

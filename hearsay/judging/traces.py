@@ -19,7 +19,7 @@ from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, 
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.histories.op import SECOND
-from hearsay.histories.quantities import join_names
+from hearsay.histories.quantities import by_number, join_names
 from hearsay.runs.record import RunRecord
 from hearsay.runs.seal import broken_seals
 from hearsay.runs.store import RunDirectory
@@ -112,7 +112,7 @@ def traces_of_files(files: Mapping[str, Path]) -> NodeTraces:
     origin = min((step.at for step in steps if step.at is not None), default=0)
     named = {str(member) for step in steps for member in step.members or step.voters or ()}
     # Members may go by other names than their files.
-    nodes = sorted(named | traces.keys() if named & traces.keys() else traces)
+    nodes = sorted(named | traces.keys() if named & traces.keys() else traces, key=by_number)
     torn = (
         f"{trace.file}: line {line} is incomplete and was left out"
         for trace in traces.values()

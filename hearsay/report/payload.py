@@ -24,7 +24,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
-from hearsay.nemesis.partition import condition_in, cuts_in, describe_silence
+from hearsay.nemesis.partition import abridge_cuts, condition_in, cuts_in, describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
@@ -304,7 +304,7 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
             "number": number,
             "kind": shorten(fault.kind),
             "nodes": [shorten(node) for node in fault.nodes],
-            "detail": shorten(fault.detail),
+            "detail": shorten(abridge_cuts(fault.detail)),
             "meaning": describe_silence(cuts) if cuts and not how else meaning_of(fault.kind),
             "began": int(fault.began),
             "ended": min(int(fault.ended), end),

@@ -25,7 +25,7 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
 from hearsay.histories.op import SECOND, Nanos
-from hearsay.histories.quantities import format_count
+from hearsay.histories.quantities import format_count, list_names
 from hearsay.report.log_table import log_lines
 from hearsay.report.wording import abridger, elements_at_issue, shorten, visible
 
@@ -138,7 +138,7 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
     lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
     if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         when = "" if anomaly.at is None else f" at {_moment(Nanos(anomaly.at), history)}"
-        where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
+        where = f" on {list_names(anomaly.nodes)}" if anomaly.nodes else ""
         lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
     if anomaly.evidence and not _names_operations(anomaly.details):
         lines.append(f"  {anomaly.caption}:")

@@ -26,6 +26,7 @@ from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.files import read_json, replace_file
 from hearsay.histories.cluster.messages import MESSAGES_FILE
+from hearsay.histories.quantities import by_number
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
@@ -111,17 +112,20 @@ class RunDirectory:
 
     def traces(self) -> dict[str, Path]:
         """Return the path of each node's trace file, omitting nodes that wrote none."""
-        found = sorted(self.nodes.glob("*/trace.jsonl"))
+        found = self._of_nodes("*/trace.jsonl")
         return {path.parent.name: path for path in found}
 
     def logs(self) -> dict[str, Path]:
         """Return the path of each node's log file, omitting nodes that have none."""
-        return {path.parent.name: path for path in sorted(self.nodes.glob("*/server.log"))}
+        return {path.parent.name: path for path in self._of_nodes("*/server.log")}
 
     def partial_traces(self) -> dict[str, Path]:
         """Return the path of each ``Node.trace`` that was written to, by the name of its node."""
-        found = sorted(self.nodes.glob("n*.jsonl"))
+        found = self._of_nodes("n*.jsonl")
         return {path.stem: path for path in found if path.stat().st_size}
+
+    def _of_nodes(self, pattern: str) -> list[Path]:
+        return sorted(self.nodes.glob(pattern), key=lambda path: by_number(str(path)))
 
     def files(self) -> Iterator[os.stat_result]:
         """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""

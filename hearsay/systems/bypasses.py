@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 
+from hearsay.histories.quantities import list_names
 from hearsay.nemesis.errors import USE_HOSTS
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import Evidence, Link
@@ -41,7 +42,7 @@ class Bypasses:
         if not pairs:
             return None
         return Evidence(
-            f"{', '.join(pairs)} were connected past the proxies; nodes must advertise the"
+            f"{list_names(pairs)} were connected past the proxies; nodes must advertise the"
             " addresses of Node.address_of(), not their own ports; or else "
             f"{USE_HOSTS}",
             effect=False,

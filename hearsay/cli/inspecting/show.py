@@ -19,7 +19,9 @@ from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
+from hearsay.histories.quantities import list_names
 from hearsay.judging.shortfalls import shortfalls
+from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,
@@ -83,8 +85,8 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
             f"{fault.began / 1e9:.1f}",
             f"{fault.ended / 1e9:.1f}",
             fault.kind,
-            ", ".join(fault.nodes),
-            Text(fault.detail),
+            list_names(fault.nodes),
+            Text(abridge_cuts(fault.detail)),
             Text(fault.evidence),
         )
     console.print(faults)

@@ -62,9 +62,9 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
             print(f"{name} is the workload {known[name].name}, with the defaults below.\n")
         _describe(known[name])
     else:
-        print_columns([(listed, about(each).splitlines()[0]) for listed, each in known.items()])
-        if others:
-            print(f"\nThese names work, too: {', '.join(others)}.")
+        rows = [(listed, about(each).splitlines()[0]) for listed, each in known.items()]
+        rows += [(other, f"Another tool's name for {stock_name(other)}.") for other in others]
+        print_columns(rows)
         for each in known.values():
             if not is_stock(each):
                 print(f"\n{each.name}")

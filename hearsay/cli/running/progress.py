@@ -26,6 +26,8 @@ from hearsay.histories.cluster.event import (
     Settled,
 )
 from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.quantities import list_names
+from hearsay.nemesis.partition import abridge_cuts
 from hearsay.runs.options import RunOptions
 
 SHOWN_PER_SECOND: Final = 4
@@ -85,10 +87,12 @@ class StatusLine:
                 self._failed += isinstance(outcome, Failed)
                 self._unknown += isinstance(outcome, Indeterminate)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
-                self._faults[fault] = f"{kind} {', '.join(nodes)}"
+                self._faults[fault] = f"{kind} {list_names(nodes)}"
                 self._say(
                     event.time,
-                    f"{kind} {', '.join(nodes)} ({detail})" if detail else self._faults[fault],
+                    f"{self._faults[fault]} ({abridge_cuts(detail)})"
+                    if detail
+                    else self._faults[fault],
                 )
             case FaultEnded(fault=fault, evidence=evidence):
                 ended = f"{self._faults.pop(fault, 'fault')} ended"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.nemesis.kinds import KINDS
-from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.catalogue import names_of_workloads
 from tests.hearsay.cli.hearsay import hearsay, hearsay_here
 from tests.processes import python
 from tests.tidy.source_tree import ROOT
@@ -115,7 +115,7 @@ def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path
 
 def test_workloads_and_faults_are_listed_a_line_each() -> None:
     listed = hearsay_here("workloads")
-    assert [line.split()[0] for line in listed.stdout.splitlines()] == list(WORKLOADS)
+    assert [line.split()[0] for line in listed.stdout.splitlines()] == list(names_of_workloads())
     listed = hearsay_here("faults")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(KINDS)
     as_json = json.loads(hearsay_here("faults", "--json").stdout)
