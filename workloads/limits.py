@@ -3,15 +3,39 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Final
 
-from hearsay.checker.figures import MSGS_PER_OP, Limit
+from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, Limit
 from hearsay.workloads.base import Workload
+from hearsay.workloads.errors import BadOption
 from hearsay.workloads.options import NUMBER_MAX, Option, Setting
 
 _OF_EVERY_RUN: Final = {
     MSGS_PER_OP: "messages between servers per operation, if the system records its messages"
 }
+
+
+class _Share(Option):
+    """An option whose value is a fraction, or "total" for 1."""
+
+    @property
+    def range(self) -> str:
+        return "0 to 1, or total"
+
+    def parse(self, setting: Setting) -> float:
+        with suppress(ValueError):
+            if 0 <= (share := 1.0 if setting == "total" else float(setting)) <= 1:
+                return share
+        raise BadOption(self.name, f"{str(setting)!r} is neither total nor a number from 0 to 1")
+
+
+_AVAILABILITY: Final = _Share(
+    attribute=AVAILABILITY,
+    kind=float,
+    meaning="least share of all calls that must succeed; failed and unanswered ones do not",
+    default="none",
+)
 
 
 def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
@@ -22,7 +46,12 @@ def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
 def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[Limit, ...]:
     """Return the limits that ``settings`` set.  Raises BadOption if one is out of range."""
     return tuple(
-        Limit(option=option.name, figure=figure, bound=option.parse(settings[option.name]))
+        Limit(
+            option=option.name,
+            figure=figure,
+            bound=option.parse(settings[option.name]),
+            is_floor=option is _AVAILABILITY,
+        )
         for figure, option in _options(chosen)
         if option.name in settings
     )
@@ -38,3 +67,4 @@ def _options(chosen: Workload | None) -> Iterator[tuple[str, Option]]:
             bounds=(0, NUMBER_MAX),
         )
         yield figure, option
+    yield AVAILABILITY, _AVAILABILITY

@@ -76,7 +76,7 @@ def _events(
         yield {"ph": "M", "name": "process_sort_index", "pid": process, "tid": 0, "args": order}
     yield from _operations(history.ops, end)
     yield from _faults(history.faults)
-    for number, node in enumerate(sorted(traces, key=by_number)):
+    for number, node in enumerate(nodes):
         yield from _node(FIRST_NODE + number, traces[node], end)
 
 

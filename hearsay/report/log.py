@@ -26,6 +26,7 @@ from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
 from hearsay.judging.inspector import read_traces
+from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.node_logs import NodeLogs
 from hearsay.runs.store import RunDirectory
 
@@ -91,7 +92,7 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 )
             case FaultBegan(fault=number, kind=kind, nodes=nodes, detail=detail):
                 kinds[number] = event
-                text = f"fault {number} begins: {kind} ({detail})"
+                text = f"fault {number} begins: {kind} ({abridge_cuts(detail)})"
                 yield LogLine(at=event.time, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
                 began = kinds[number]

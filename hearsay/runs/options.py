@@ -265,8 +265,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             for option, value in chosen
             if value != option.default or option.name in spelled
         }
-        if self.schedule is not None:  # The file names the faults.
-            given.pop("faults", None)
         if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
         given |= {"workload_place": self.workload_place, "workload_alias": self.workload_alias}

@@ -50,7 +50,7 @@ def describe_size(candidate: Candidate) -> str:
 
 def command_of(options: RunOptions, schedule: Path) -> str:
     """Return the command that makes a run with these options and the faults in that file."""
-    return command_for(replace(options, schedule=str(schedule)))
+    return command_for(replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule)))
 
 
 def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:

@@ -109,7 +109,9 @@ def command_for(options: RunOptions) -> str:
 
 def own_defaults(options: RunOptions) -> Collection[str]:
     """Return the names of options that a repetition must spell, even if they look like defaults."""
-    return _defaults_of(with_settings(load_system(options.system), options.settings), options.nodes)
+    system = with_settings(load_system(options.system), options.settings)
+    in_file = () if options.schedule is None else ("faults",)
+    return _defaults_of(system, options.nodes).keys() - in_file
 
 
 def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
