@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
+from hearsay.checker.unanswered import with_unanswered
 from hearsay.checker.verdict import (
     Anomaly,
     Cause,
@@ -16,6 +17,7 @@ from hearsay.checker.verdict import (
     Valid,
     Verdict,
 )
+from hearsay.histories.history import History
 
 MSGS_PER_OP: Final = "msgs-per-op"
 """Messages between servers (nodes and services), for each operation that was invoked."""
@@ -74,10 +76,12 @@ def amount(value: float, unit: str = "", decimals: int | None = None) -> str:
     return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
 
 
-def check_limits(limits: Sequence[Limit], figures: Mapping[str, Figure]) -> Verdict:
-    """Return whether ``figures`` keep to ``limits``; inconclusive if one was not measured."""
+def check_limits(
+    limits: Sequence[Limit], figures: Mapping[str, Figure], history: History
+) -> Verdict:
+    """Return whether the ``figures`` of ``history`` keep to ``limits``, if they were measured."""
     broken = [
-        _broken(limit, figures[limit.figure])
+        _broken(limit, figures[limit.figure], history)
         for limit in limits
         if limit.figure in figures and not limit.allows(figures[limit.figure].value)
     ]
@@ -91,7 +95,7 @@ def check_limits(limits: Sequence[Limit], figures: Mapping[str, Figure]) -> Verd
     return Valid(Observations(used=len(limits), what="figures"), f"within {kept}")
 
 
-def _broken(limit: Limit, figure: Figure) -> Anomaly:
+def _broken(limit: Limit, figure: Figure, history: History) -> Anomaly:
     # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
     decimals = next(
         (
@@ -101,9 +105,10 @@ def _broken(limit: Limit, figure: Figure) -> Anomaly:
         ),
         9,
     )
-    return Anomaly(
+    anomaly = Anomaly(
         LIMIT_EXCEEDED,
         f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"
         f" {'below' if limit.is_floor else 'above'} the limit of"
         f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option}).",
     )
+    return with_unanswered(anomaly, history) if figure.name == AVAILABILITY else anomaly

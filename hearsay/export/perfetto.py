@@ -67,9 +67,8 @@ def _events(
         0,
     )
     names = {CLIENTS: "clients", FAULTS: "faults"}
-    names |= {
-        FIRST_NODE + number: node for number, node in enumerate(sorted(traces, key=by_number))
-    }
+    nodes = sorted(traces, key=by_number)
+    names |= dict(enumerate(nodes, FIRST_NODE))
     for process, name in names.items():
         yield {"ph": "M", "name": "process_name", "pid": process, "tid": 0, "args": {"name": name}}
         order: dict[str, Json] = {"sort_index": process}

@@ -96,7 +96,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     verdicts |= invariants
     limits = limits_of(chosen, record.options.workload_options)
     figures = figures_of(history, chosen, limits, read_counts(run.messages))
-    verdicts |= judge_limits(limits, figures)
+    verdicts |= judge_limits(limits, figures, history)
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():

@@ -61,9 +61,11 @@ def figures_of(
     return {figure.name: figure for figure in figures}
 
 
-def judge_limits(limits: Sequence[Limit], figures: Mapping[str, Figure]) -> dict[str, Verdict]:
+def judge_limits(
+    limits: Sequence[Limit], figures: Mapping[str, Figure], history: History
+) -> dict[str, Verdict]:
     """Return the verdict on ``limits`` under its name; nothing if there are none."""
-    return {LIMITS: check_limits(limits, figures)} if limits else {}
+    return {LIMITS: check_limits(limits, figures, history)} if limits else {}
 
 
 def _measure(chosen: Workload, history: History) -> Iterator[Figure]:

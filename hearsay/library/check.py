@@ -342,7 +342,7 @@ def _judge(
     counts = read_counts(Path(path).parent / MESSAGES_FILE) if is_in_run else None
     figures = figures_of(reading.history, spec.workload, spec.limits, counts)
     return Judgement(
-        verdicts=verdicts | judge_limits(spec.limits, figures),
+        verdicts=verdicts | judge_limits(spec.limits, figures, reading.history),
         figures=figures,
         history=restore_calls(history, spec.own_model, *asked.checkers),
         events=reading.events,

@@ -133,6 +133,19 @@ def test_cuts_are_described_by_direction() -> None:
     assert partition.describe_cuts([]) == "nothing to cut"
 
 
+def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
+    nodes = node_names(50)
+    cuts = partition.between(nodes[2:3], nodes[9:])
+    words = f"leader; {partition.describe_cuts(cuts)}; late"
+    assert frozenset(partition.cuts_in(words)) == cuts
+    brief = "leader; n2 <-x-> n9, n2 <-x-> n10, n2 <-x-> n11 and 38 more; late"
+    assert partition.abridge_cuts(words) == brief
+    assert partition.abridge_cuts(brief) == brief
+    assert partition.describe_silence(cuts).endswith(
+        "n9, n10, n11, n12, n13, n14, n15, n16 and 33 more"
+    )
+
+
 def test_cuts_are_read_back_from_the_words_of_a_fault() -> None:
     cuts = [Link("n0", "n1"), Link("n1", "n0"), Link("n2", "n0")]
     words = f"leader; {partition.describe_cuts(cuts)}"

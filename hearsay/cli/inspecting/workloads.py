@@ -21,9 +21,9 @@ from hearsay.workloads.catalogue import (
     WORKLOADS,
     about,
     all_checkers,
+    all_options,
     is_stock,
     names_of_workloads,
-    all_options,
     workload,
 )
 from hearsay.workloads.generators.base import Context, Invoke

@@ -144,7 +144,7 @@ class Simulated:
         chosen = workload_of(plan.options)
         if limits := limits_of(chosen, plan.options.workload_options):
             figures = figures_of(self.history(), chosen, limits, None)
-            checks[LIMITS] = lambda: check_limits(limits, figures)
+            checks[LIMITS] = lambda: check_limits(limits, figures, self.history())
         return checks
 
     def verdict(self, budget: Budget) -> Verdict:

@@ -26,6 +26,7 @@ from tests.sampling import deep_after
             ("hearsay repl", ["replay"]),
             ("hearsay run --workload cas", ["cas-register"]),
             ("hearsay simulate --faults kill,parti", ["kill,partition"]),
+            ("hearsay run --workload g-", ["g-set", "g-counter"]),
             ("hearsay run --bug stale-r", ["stale-read"]),
             ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
             ("hearsay check file --model q", ["queue"]),
@@ -49,7 +50,7 @@ TEXTS = (str, str | None, list[str] | None)
 OPEN_ENDED = {
     *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--node", "--option"),
     *("--out", "--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
-    *("--text", "--then", "--until", "--who"),
+    *("--text", "--then", "--until", "--who", "--concurrency"),
 }
 """The options whose argument is free text, not one of a fixed set of names."""
 

@@ -123,6 +123,11 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     assert all(fault["faults"] for fault in as_json)
 
 
+def test_a_workload_is_described_under_another_tools_name_with_that_tools_defaults() -> None:
+    shown = json.loads(hearsay_here("workloads", "pn-counter", "--json").stdout)
+    assert {one["name"]: one["default"] for one in shown["options"]}["decrements-percent"] > 0
+
+
 def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
     shown = hearsay_here("workloads", "lock")
     assert "Finds: a lock held by two processes at once" in shown.stdout

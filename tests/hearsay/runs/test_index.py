@@ -88,6 +88,13 @@ def test_a_filter_finds_exactly_what_fits(
     assert seeds(store, which) == expected
 
 
+def test_another_tools_name_finds_only_the_runs_that_used_it(tmp_path: Path) -> None:
+    for seed, alias in enumerate((None, "g-counter", "pn-counter")):
+        stored(tmp_path, RunOptions(seed=seed, workload="counter", workload_alias=alias), valid())
+    assert seeds(tmp_path, RunFilter(workload="g-counter")) == [1]
+    assert seeds(tmp_path, RunFilter(workload="counter")) == [0, 1, 2]
+
+
 def test_a_search_finds_the_runs_of_a_system(store: Path) -> None:
     stored(store, RunOptions(seed=9, system="redis"), None)
     assert seeds(store, RunFilter(text="Redis")) == [9]
