@@ -103,6 +103,9 @@ _OBJECTS: Final = {
     "inconsistent-offsets": "an offset may hold only one message",
     "unexpected-message": "a poll may return only messages that some client sent",
     "precommitted-read": "a message may be polled only after its transaction has committed",
+    "uncommitted-offset": "a log's committed offset must be one that some consumer has committed",
+    "lost-commit": "a node must keep a committed offset that it has acknowledged",
+    "nonmonotonic-commit": "a log's committed offset may go back only by a commit of a lower one",
     "missed-event": "a watch may lag, but must not skip any event from its start revision on",
     "misordered-events": "revisions must grow in the order of the writes, and watches must show "
     "events in that order",

@@ -35,6 +35,7 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
+    answered_steps,
     observes,
 )
 from hearsay.histories.history import History, InitialState
@@ -202,13 +203,11 @@ def steps_of(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
 
     Reads of keys that the same transaction has overwritten are left out.
     """
-    values = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
     if not isinstance(op.call, Txn):
-        yield op.call, next(values, None)
+        yield op.call, next(iter(op.outcome.values if isinstance(op.outcome, Ok) else ()), None)
         return
     overwritten: set[str] = set()
-    for step in op.call.micro:
-        answer = next(values, None) if isinstance(step, Read | Poll | Send) else None
+    for step, answer in answered_steps(op.call, op.outcome):
         if not isinstance(step, Read) or step.key not in overwritten:
             yield step, answer
         if isinstance(step, Write):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
 
@@ -240,7 +240,23 @@ class Poll(Struct, Call, frozen=True, gc=False, tag_field="f", tag="poll"):
     start: int | None = None
 
 
-Micro: TypeAlias = Read | Write | Append | Send | Poll
+class Commit(Struct, Call, frozen=True, gc=False, tag_field="f", tag="commit"):
+    """A step that records that the log ``key`` is processed up to and including ``offset``.
+
+    It returns no value.
+    """
+
+    key: str
+    offset: int
+
+
+class ListCommitted(Struct, Call, frozen=True, gc=False, tag_field="f", tag="list-committed"):
+    """A step that returns the committed offset of the log ``key``, or ``None`` if it has none."""
+
+    key: str
+
+
+Micro: TypeAlias = Read | Write | Append | Send | Poll | Commit | ListCommitted
 """One step of a transaction.  Each step names its own key."""
 
 
@@ -248,7 +264,8 @@ class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 
     ``micro`` lists the steps, such as "read x, write y". The call returns one value for each
-    ``Read``, ``Send`` and ``Poll``, in order. ``Txn.key`` is just a label for the whole store.
+    ``Read``, ``Send``, ``Poll`` and ``ListCommitted``, in order. ``Txn.key`` is just a label for
+    the whole store.
     """
 
     key: str
@@ -286,8 +303,16 @@ def answers_with(call: Call, count: int) -> bool:
     return counts is None or count in counts
 
 
+def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Micro, Value]]:
+    """Yield each step of a transaction with its answer or ``None``; nothing for other calls."""
+    if type(call) is Txn:
+        answers = iter(outcome.values if type(outcome) is Ok else ())
+        for step in call.micro:
+            yield step, next(answers, None) if type(step) in _ANSWERED else None
+
+
 # What runs for every operation looks types up, since ``match`` is slow on structs.
-_ANSWERED: Final = frozenset({Read, Send, Poll})
+_ANSWERED: Final = frozenset({Read, Send, Poll, ListCommitted})
 _ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
     **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
     **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),

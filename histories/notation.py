@@ -30,6 +30,7 @@ from hearsay.histories.call import (
     Add,
     Append,
     Call,
+    Commit,
     CompareAndSet,
     Contains,
     Dequeue,
@@ -38,6 +39,7 @@ from hearsay.histories.call import (
     GenerateId,
     Increment,
     Indeterminate,
+    ListCommitted,
     Micro,
     Ok,
     Outcome,
@@ -109,7 +111,7 @@ def describe_call(call: Call | Micro) -> str:
     """
     f, key = function_of(call), describe_key(key_of(call))
     match call:
-        case Read() | Dequeue() | GenerateId():
+        case Read() | Dequeue() | GenerateId() | ListCommitted():
             return f"{f} {key}"
         case Write(value=value):
             return f"{f} {key} {describe_value(value)}"
@@ -121,8 +123,8 @@ def describe_call(call: Call | Micro) -> str:
             return f"{f} {key}" + ("" if start is None else f" {start}")
         case Append() | Add() | Remove() | Contains() | Enqueue() | Send():
             return f"{f} {key} {describe_value(call.element)}"
-        case Increment(by=by):
-            return f"{f} {key} {by}"
+        case Increment(by=number) | Commit(offset=number):
+            return f"{f} {key} {number}"
         case Acquire() | Release():
             permits = "" if call.permits == 1 else f" {call.permits}"
             return f"{f} {key} {describe_value(call.owner)}{permits}"
@@ -317,7 +319,7 @@ class _Reader:
         if f == "txn":
             return self._txn()
         call = self._simple_call(f)
-        if isinstance(call, Send | Poll):
+        if isinstance(call, Send | Poll | Commit | ListCommitted):
             raise MalformedHistory(
                 f"{f!r} is only possible within a txn", line=self._line, field="call"
             )
@@ -382,6 +384,10 @@ class _Reader:
                 return Poll(key)
             case "poll", [int(start)]:
                 return Poll(key, start)
+            case "commit", [int(offset)]:
+                return Commit(key, offset)
+            case "list-committed", []:
+                return ListCommitted(key)
             case (("append" | "add" | "remove" | "contains" | "enqueue" | "send"), [element]):
                 return _ELEMENT_CALLS[f](key, element)
             case "increment", [int(by)]:
@@ -418,7 +424,7 @@ class _Reader:
             )
         while separator != "}" and self._peek() != "}":
             step = self._simple_call(self._take())
-            if not isinstance(step, Read | Write | Append | Send | Poll):
+            if not isinstance(step, Micro):
                 problem = f"{describe_call(step)!r} cannot be a step of a transaction"
                 raise MalformedHistory(problem, line=self._line, field="call")
             steps.append(step)
@@ -504,7 +510,7 @@ _ELEMENT_CALLS: Final[dict[str, Callable[[str, Scalar], Call | Micro]]] = {
 
 _CALLS: Final = (
     *("read", "write", "cas", "put", *_ELEMENT_CALLS, "poll", "dequeue", "increment"),
-    *("acquire", "release", "generate-id", "transfer", "txn"),
+    *("acquire", "release", "generate-id", "transfer", "txn", "commit", "list-committed"),
 )
 
 

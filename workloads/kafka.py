@@ -3,28 +3,33 @@
 Each message is sent once, and the answer gives its offset.  A consumer polls a log from where it
 stopped, at whichever node it talks to, so it may see messages late.
 
+With --option offsets=committed, a consumer polls several logs in one call and commits the offsets
+that it got.  Now and then it is assigned other logs, and resumes those at their committed offsets.
+So does the successor of a client that crashes; --option reconnect-ops makes clients crash.
+
 Finds: acknowledged messages that are never polled, although later ones are or the log is polled to
 its end (lost-write), messages at two offsets (duplicate), offsets with two messages
 (inconsistent-offsets), consumers that skip messages (poll-skip) or get them again
 (nonmonotonic-poll), producers whose messages change places (nonmonotonic-send), and refused
-messages that are polled (G1a).
-Misses: how late a message appears.  In histories from other tools, the check also ignores cycles of
-writes across logs (G0), which Kafka allows; --workload log finds those.
+messages that are polled (G1a).  With commits also: committed offsets that nobody committed
+(uncommitted-offset), that a node forgets (lost-commit), or that go back (nonmonotonic-commit).
+Misses: how late a message appears, and whether a commit ever reaches the other nodes.  In histories
+from other tools, the check also ignores cycles of writes across logs (G0), which Kafka allows;
+--workload log finds those.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from enum import Enum
 from typing import Final
 
-from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.histories.call import (
     Call,
-    Indeterminate,
-    Ok,
+    Commit,
+    ListCommitted,
     Poll,
     Send,
     Txn,
@@ -32,12 +37,13 @@ from hearsay.histories.call import (
 from hearsay.histories.formats.codecs.logs import Logs
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
-    Completion,
-    Context,
+    Calls,
+    EachWorker,
     Generator,
-    Invoke,
-    Step,
+    Phases,
 )
+from hearsay.workloads.generators.consumers import CommittingConsumers, Consumers
+from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import (
     Key,
@@ -45,7 +51,8 @@ from hearsay.workloads.keyed import (
     MixedWorkload,
     keys_of,
 )
-from hearsay.workloads.shapes import Shape, is_list
+from hearsay.workloads.options import option
+from hearsay.workloads.shapes import Answers, Shape, is_list
 
 OFFSET: Final = Shape(
     "offset",
@@ -57,52 +64,20 @@ MESSAGES: Final = Shape(
     "the messages from the offset start on, in one flat list",
     lambda it: is_list(it) and len(it or ()) % 2 == 0 and {*map(type, (it or ())[::2])} <= {int},
 )
+COMMITTED: Final = Shape("offset", "the committed offset, or None if there is none", OFFSET.fits)
 
 
-@dataclass(frozen=True, slots=True)
-class Consumers:
-    """Wraps ``inner`` so that each process's poll continues where its last poll of that log ended.
+class Offsets(Enum):
+    """The place where a consumer's position in a log is kept."""
 
-    Polls with an explicit start are left unchanged. ``offsets[process][log]`` is the next offset to
-    poll; a new process begins at 0.
-    """
-
-    inner: KeyedCalls
-    offsets: Mapping[ProcessId, Mapping[str, int]] = field(default_factory=dict)
-
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        step, inner = self.inner.next(context)
-        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        match step:
-            case Invoke(process=process, call=Txn(key=key, micro=(Poll(start=None),))):
-                start = self.offsets.get(process, {}).get(key, 0)
-                step = Invoke(process, Txn(key, (Poll(key, start),)))
-            case _:
-                pass
-        return step, replace(self, inner=inner)
-
-    def update(self, completion: Completion) -> Generator:
-        inner = self.inner.update(completion)
-        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        process, offsets = completion.process, dict(self.offsets)
-        match completion.call, completion.outcome:
-            case _, Indeterminate():
-                offsets.pop(process, None)
-            case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
-                in_use = {log.name for log in inner.keys}
-                known = {**offsets.get(process, {}), key: last + 1}
-                offsets[process] = {log: at for log, at in known.items() if log in in_use}
-            case _:
-                pass
-        return Consumers(inner, offsets)
+    LOCAL = "local"
+    COMMITTED = "committed"
 
 
-class Kafka(MixedWorkload):
+class LogsWorkload(MixedWorkload):
     """Transactions of one step, which sends a message or polls a log."""
 
-    name = "kafka"
-    checkers: Sequence[Checker] = (KafkaChecker(),)
-    answers = {Txn: {Send: OFFSET, Poll: MESSAGES}}
+    answers: Answers = {Txn: {Send: OFFSET, Poll: MESSAGES}}
     codec = Logs()
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
@@ -118,6 +93,35 @@ class Kafka(MixedWorkload):
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return the final reads: every log is polled at every node, from offset 0 to its end."""
         return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=True)
+
+
+class Kafka(LogsWorkload):
+    """Sends and polls, by consumers that may also commit their offsets."""
+
+    name = "kafka"
+    checkers = (KafkaChecker(),)
+    answers = {Txn: {Send: OFFSET, Poll: MESSAGES, Commit: None, ListCommitted: COMMITTED}}
+
+    offsets: Offsets = option(
+        Offsets.LOCAL,
+        "local: a consumer polls one log at a time and keeps its own place; committed: it polls"
+        " several, commits its offsets, and resumes from committed ones",
+    )
+
+    def generator(self, rng: random.Random) -> Generator:
+        consumers = super().generator(rng)
+        assert isinstance(consumers, Consumers)
+        if self.offsets is Offsets.LOCAL:
+            return consumers
+        return CommittingConsumers(consumers.inner, draws_from(rng))
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        """Return the final polls, after which every client lists the committed offsets."""
+        if self.offsets is Offsets.LOCAL:
+            return super().final_generator(calls)
+        sends = [call for call in calls if call.key]  # Calls on several logs have no key.
+        lists = [Txn("", (ListCommitted(log),)) for log in keys_of(sends)]
+        return Phases((super().final_generator(sends), EachWorker(Calls(lists))))
 
 
 WORKLOAD: Final = Kafka()

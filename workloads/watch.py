@@ -21,12 +21,12 @@ from typing import Final
 from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.histories.call import Call, Poll, Send, Txn
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.kafka import Kafka
+from hearsay.workloads.kafka import LogsWorkload
 from hearsay.workloads.keyed import Key
 from hearsay.workloads.options import option
 
 
-class WatchWorkload(Kafka):
+class WatchWorkload(LogsWorkload):
     """Transactions that write events, and watches."""
 
     name = "watch"

@@ -2,7 +2,7 @@
 
 A log may show a message late, so a message that was never polled is no error by itself.  It is lost
 if a later message of the same log was polled, or if a consumer of that log polled after the last
-send of the history and got nothing.
+send of the history and got nothing.  ``commits`` has the rules for committed offsets.
 """
 
 from __future__ import annotations
@@ -15,10 +15,11 @@ from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.commits import Commits
 from hearsay.checker.by_workload.message_cycles import Flow, cycles
 from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
-from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
+from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, ProcessId, precedes
@@ -60,6 +61,8 @@ class _Message:
 class KafkaChecker:
     """Check that no message is lost, duplicated, moved, reordered, or polled before it is sent.
 
+    Committed offsets are checked too, if the history has any.
+
     Attributes:
         atomic: True if the sends of two transactions must appear in the same order in every log.
             Kafka does not promise that.
@@ -80,11 +83,15 @@ class KafkaChecker:
         lost = [wrong for log in logs.values() for wrong in log.lost(is_late)]
         found += lost
         found += cycles(flow for log in logs.values() for flow in log.flows(atomic=self.atomic))
+        commits = Commits(history)
+        found += commits.anomalies({key: min(log.at) for key, log in logs.items() if log.at})
         messages = [message for log in logs.values() for message in log.messages.values()]
         polled = sum(message.polled is not None for message in messages)
         sent = [message for message in messages if message.acknowledged is not None]
         unread = sum(message.polled is None for message in sent) - len(lost)
         observed = Observations(used=polled, what="polled messages")
+        if commits.lacking:
+            observed = Observations(used=0, what=commits.lacking)
         verdict = conclude(found, observed, f"{unread:,} sent but unread")
         return with_loss(verdict, len(lost), len(sent), "messages")
 
@@ -108,15 +115,12 @@ def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], b
 
 def _take(op: Op, logs: dict[str, _Log]) -> None:
     """Record each send and poll of the transaction ``op`` in ``logs``, which is indexed by key."""
-    assert isinstance(op.call, Txn)
-    answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     acts: dict[str, _Act] = {}
-    for step in op.call.micro:
+    for step, answer in answered_steps(op.call, op.outcome):
         if not isinstance(step, Send | Poll):
             continue
         log = logs.setdefault(step.key, _Log(step.key))
         act = acts.setdefault(step.key, _Act(op))
-        answer = None if answers is None else next(answers)
         match step, answer:
             case Send(element=element), _:
                 log.record_send(op, element)
@@ -128,7 +132,7 @@ def _take(op: Op, logs: dict[str, _Log]) -> None:
                     message = log.message(value)
                     if message.polled is None or op.completed < message.polled.completed:
                         message.polled = op
-            case Poll(start=start), _ if answers is not None:
+            case Poll(start=start), _ if isinstance(op.outcome, Ok):
                 log.empty_polls.append((op, start))
             case _:
                 pass

@@ -8,7 +8,18 @@ from typing import TypeAlias, assert_never
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.histories.abridging import describe_difference
-from hearsay.histories.call import Append, Call, Ok, Poll, Read, Send, Txn, Write
+from hearsay.histories.call import (
+    Append,
+    Call,
+    Commit,
+    ListCommitted,
+    Ok,
+    Poll,
+    Read,
+    Send,
+    Txn,
+    Write,
+)
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import identity, value_of
 
@@ -51,7 +62,7 @@ class KeyValueStore(Model[StoreState]):
                     held[micro.key] = identity(value)
                 case Append(element=element):
                     held[micro.key] = (*_elements(now), identity(element))
-                case Send() | Poll():
+                case Send() | Poll() | Commit() | ListCommitted():
                     raise ForeignCall(self.name, call)
                 case _:
                     assert_never(micro)
@@ -69,7 +80,7 @@ class KeyValueStore(Model[StoreState]):
                     yield key, identity(value)
                 case Append(key=key, element=element):
                     yield key, identity(element)
-                case Read() | Send() | Poll():
+                case Read() | Send() | Poll() | Commit() | ListCommitted():
                     pass
                 case _:
                     assert_never(micro)

@@ -29,7 +29,7 @@ from hearsay.nemesis.globs import is_glob
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import NETWORKS, settings_in
+from hearsay.runs.resolve import NETWORKS, read_options, settings_in
 from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
@@ -96,6 +96,10 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(workload, Workload):
         where = SYSTEMS[name].module if name in SYSTEMS else name
         workload = place_in(where, workload)
+    elif isinstance(workload, str) and (own := system.default_options.get(stock_name(workload))):
+        texts = chosen.pop("options", None) or chosen.get("option")
+        given = read_options({"workload": workload, "option": texts})
+        chosen["option"] = {**own, **given.get("workload_options", {})}
     nodes = count_nodes(system, chosen.get("nodes"))
     if isinstance(chosen.get("concurrency"), str):  # It may be a multiple of the nodes.
         nodes = nodes or OPTIONS["nodes"].default

@@ -12,6 +12,7 @@ from hearsay.histories.call import (
     Add,
     Append,
     Call,
+    Commit,
     CompareAndSet,
     Contains,
     Dequeue,
@@ -20,6 +21,7 @@ from hearsay.histories.call import (
     GenerateId,
     Increment,
     Indeterminate,
+    ListCommitted,
     Micro,
     Ok,
     Outcome,
@@ -33,6 +35,7 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
+    answered_steps,
     fields_of,
     function_of,
 )
@@ -156,12 +159,10 @@ def _moves(ops: Iterable[Op]) -> Iterator[Line]:
             known.clear()
             for kind in ("invoke", "ok"):
                 yield Line(op.invoked, (1, op.index, -1), str(op.process), kind, "assign", "[]")
-        if isinstance(op.outcome, Ok):
-            answered = (step for step in op.call.micro if isinstance(step, Read | Send | Poll))
-            for step, answer in zip(answered, op.outcome.values, strict=True):
-                if isinstance(step, Poll) and isinstance(answer, tuple) and answer:
-                    assert isinstance(answer[-2], int), "a poll returns (offset, element) pairs"
-                    known[step.key] = answer[-2] + 1
+        for step, answer in answered_steps(op.call, op.outcome):
+            if isinstance(step, Poll) and isinstance(answer, tuple) and answer:
+                assert isinstance(answer[-2], int), "a poll returns (offset, element) pairs"
+                known[step.key] = answer[-2] + 1
 
 
 def _of_fault(fault: FaultWindow) -> Iterator[Line]:
@@ -251,6 +252,10 @@ def _steps(micro: Sequence[Micro], answered: tuple[Value, ...] | None) -> str:
                 steps.append(f"[:send {_edn(key, sent)[1:]}")
             case Poll(key=key):
                 steps.append(_poll(key, next(reads, None)))
+            case Commit(key=key, offset=committed):
+                steps.append(f"[:commit {_edn(key, committed)[1:]}")
+            case ListCommitted(key=key):
+                steps.append(f"[:list-committed {_edn(key, next(reads, None))[1:]}")
             case _:
                 assert_never(step)
     return f"[{' '.join(steps)}]"

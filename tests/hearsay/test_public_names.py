@@ -15,7 +15,8 @@ check run Judgement JudgedRun System Node Client fault Step in_steps STEP_WORKLO
 Model Inconsistent Choice Workload Shape option Anomaly Figure
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
-Acquire Release GenerateId Transfer Txn Send Poll HearsayError BadInput UserCodeFailed
+Acquire Release GenerateId Transfer Txn Send Poll Commit ListCommitted
+HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
 MaelstromClient MaelstromError Inspector Invalid Diagnosis Messages Arrow Evidence Wait
 Multiplexed InnerCall Status LogEntry

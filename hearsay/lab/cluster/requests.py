@@ -15,6 +15,7 @@ from hearsay.histories.call import (
     Add,
     Append,
     Call,
+    Commit,
     CompareAndSet,
     Contains,
     Dequeue,
@@ -23,6 +24,7 @@ from hearsay.histories.call import (
     GenerateId,
     Increment,
     Indeterminate,
+    ListCommitted,
     Micro,
     Ok,
     Outcome,
@@ -160,6 +162,8 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
         case Send(key=key, element=element):
             # The length of the list right after the append gives the offset of the element.
             return core.Append(key, _stored(element)), core.Get(key)
+        case Commit() | ListCommitted():
+            raise UnsupportedCall(step)
         case _:
             assert_never(step)
 

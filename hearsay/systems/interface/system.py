@@ -161,6 +161,9 @@ class System(abc.ABC):
         connect_timeout_s: The seconds after which ``connect`` is given up.
         default_workload: The name of the workload unless a run names ``--workload``; by default
             the first of ``workloads``.
+        default_options: Options that a stock workload has on your system unless a run sets them, by
+            its name: ``{"kafka": {"offsets": "committed"}}`` if your client knows ``Commit``
+            and ``ListCommitted``.
         default_nodes: The number of nodes unless a run names ``--nodes``.
         default_faults: The kinds of faults unless a run names ``--faults``; ``()`` is none.
         default_timeout_ms: How long a client waits for an answer unless a run names ``--timeout``.
@@ -190,6 +193,7 @@ class System(abc.ABC):
     client_roles: Sequence[str] = ()
     connect_timeout_s: float = 15.0
     default_workload: str | None = None
+    default_options: Mapping[str, Mapping[str, int | str]] = MappingProxyType({})
     default_nodes: int | None = None
     default_faults: Sequence[str] | None = None
     default_timeout_ms: int | None = None

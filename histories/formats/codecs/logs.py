@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
-from hearsay.histories.call import Ok, Poll, Send, Txn, Value
+from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
 from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     in_edn,
@@ -22,6 +22,8 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
+_OFFSETS: Final = ("commit", "list-committed")
+
 
 @dataclass(frozen=True, slots=True)
 class Logs:
@@ -35,6 +37,9 @@ class Logs:
     stopped. After an ``:assign``, the consumer forgets its position in every log that was not
     assigned. After a ``:subscribe``, its positions may change at any time.
 
+    Hearsay's own histories also have transactions of the steps ``[:commit k 4]`` and
+    ``[:list-committed k 4]``, which Maelstrom's clients make without recording them.
+
     Attributes:
         starts: ``starts[completion's entry number][log]`` is the offset at which that poll should
             start, or ``None`` if that is unknown. It has every log that the consumer reads.
@@ -42,7 +47,9 @@ class Logs:
 
     starts: Mapping[int, Mapping[str, int | None]] = field(default_factory=dict)
 
-    vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"send", "poll"}))
+    vocabulary: ClassVar = Vocabulary(
+        frozenset({"txn"}), steps=frozenset({"send", "poll", *_OFFSETS})
+    )
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
@@ -76,6 +83,9 @@ class Logs:
             return
         ended = answered is not None and answered.value is not None
         entry = answered if ended and answered is not None else asked
+        if any(step[0] in _OFFSETS for step in _steps(entry)):
+            yield _of_offsets(entry, answered)
+            return
         sends = [_sent(step, ended=ended) for step in _steps(entry) if step[0] == "send"]
         starts = dict(self.starts.get(entry.number, {}))
         polls: list[Poll] = []
@@ -125,12 +135,34 @@ def _steps(entry: HistoryEntry) -> list[list[Data]]:
         case _:
             raise Unreadable("a transaction needs steps like [[:send key message] [:poll]]", entry)
     for step in known:
-        if step[0] not in ("send", "poll") or (step[0] == "send" and len(step) != 3):
+        if step[0] != "poll" and (step[0] not in ("send", *_OFFSETS) or len(step) != 3):
             raise Unreadable(
                 f"{in_edn(step)[:60]} is not a possible step; use [:send key message] or [:poll]",
                 entry,
             )
     return known
+
+
+def _of_offsets(entry: HistoryEntry, answered: HistoryEntry | None) -> Exchange:
+    """Convert a transaction that commits or lists offsets."""
+    steps: list[Commit | ListCommitted] = []
+    listed: list[Value] = []
+    for step in _steps(entry):
+        match step:
+            case ["commit", log, offset] if is_integer(offset):
+                steps.append(Commit(in_words(log), offset))
+            case ["list-committed", log, offset] if offset is None or is_integer(offset):
+                steps.append(ListCommitted(in_words(log)))
+                listed.append(offset)
+            case _:
+                raise Unreadable(
+                    f"{in_edn(step)[:60]} is not possible here; a transaction on committed offsets"
+                    " has only [:commit key offset] and [:list-committed key offset]",
+                    entry,
+                )
+    is_ok = answered is not None and answered.type == "ok"
+    outcome = Ok(tuple(listed)) if is_ok else outcome_without_answer(answered)
+    return Exchange(Txn(STORE, tuple(steps)), outcome)
 
 
 def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:

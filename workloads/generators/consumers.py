@@ -1,0 +1,145 @@
+"""Consumers of logs, which keep their place either by themselves or by committing offsets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from hearsay.histories.call import Commit, Failed, Indeterminate, ListCommitted, Ok, Poll, Txn
+from hearsay.histories.op import ProcessId
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.draws import Draws, draw
+from hearsay.workloads.keyed import KeyedCalls
+
+POLLS_PER_ASSIGNMENT: Final = 8
+"""The average number of polls after which a consumer is assigned other logs."""
+
+LOGS_ASSIGNED_MAX: Final = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Consumers:
+    """Wraps ``inner`` so that each process's poll continues where its last poll of that log ended.
+
+    Polls with an explicit start are left unchanged. ``offsets[process][log]`` is the next offset to
+    poll; a new process begins at 0.
+    """
+
+    inner: KeyedCalls
+    offsets: Mapping[ProcessId, Mapping[str, int]] = field(default_factory=dict)
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        step, inner = self.inner.next(context)
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
+        match step:
+            case Invoke(process=process, call=Txn(key=key, micro=(Poll(start=None),))):
+                start = self.offsets.get(process, {}).get(key, 0)
+                step = Invoke(process, Txn(key, (Poll(key, start),)))
+            case _:
+                pass
+        return step, replace(self, inner=inner)
+
+    def update(self, completion: Completion) -> Generator:
+        inner = self.inner.update(completion)
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
+        process, offsets = completion.process, dict(self.offsets)
+        match completion.call, completion.outcome:
+            case _, Indeterminate():
+                offsets.pop(process, None)
+            case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
+                in_use = {log.name for log in inner.keys}
+                known = {**offsets.get(process, {}), key: last + 1}
+                offsets[process] = {log: at for log, at in known.items() if log in in_use}
+            case _:
+                pass
+        return Consumers(inner, offsets)
+
+
+@dataclass(frozen=True, slots=True)
+class _Consumer:
+    """The next offset to poll in each assigned log, and the commits that are still to be made."""
+
+    process: ProcessId
+    positions: Mapping[str, int] = field(default_factory=dict)
+    uncommitted: tuple[Commit, ...] = ()
+
+    def after(self, call: Txn, answers: tuple[object, ...]) -> _Consumer:
+        positions = dict(self.positions)
+        commits = []
+        for step, answer in zip(call.micro, answers, strict=False):
+            match step, answer:
+                case ListCommitted(key=log), _:
+                    # The committed message is polled again: some systems list the offset after it.
+                    positions.setdefault(log, max(answer, 0) if isinstance(answer, int) else 0)
+                case Poll(key=log), (*_, int() as last, _):
+                    positions[log] = last + 1
+                    commits.append(Commit(log, last))
+                case _:
+                    pass
+        if isinstance(call.micro[0], ListCommitted):
+            positions = {step.key: positions[step.key] for step in call.micro}
+        return _Consumer(self.process, positions, tuple(commits))
+
+
+@dataclass(frozen=True, slots=True)
+class CommittingConsumers:
+    """Wraps ``inner`` so that each process consumes several logs, and commits what it has polled.
+
+    A poll of ``inner`` becomes a poll of all logs that are assigned to the process, or now and then
+    a new assignment.  A log that is new to a process is resumed at its committed offset.  A process
+    that is retired has crashed: its successor knows nothing, and its last poll may be uncommitted.
+
+    ``consumers`` has the latest process of each worker.
+    """
+
+    inner: KeyedCalls
+    draws: Draws
+    consumers: Mapping[int, _Consumer] = field(default_factory=dict)
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not context.free:
+            return PENDING, self
+        process = context.free[0]
+        worker = process % context.concurrency
+        consumer = self.consumers.get(worker)
+        if consumer is None or consumer.process != process:
+            consumer = _Consumer(process)
+        consumers = {**self.consumers, worker: replace(consumer, uncommitted=())}
+        if consumer.uncommitted:
+            commit = Invoke(process, Txn("", consumer.uncommitted))
+            return commit, replace(self, consumers=consumers)
+        step, inner = self.inner.next(context)
+        draws = self.draws
+        match step:
+            case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
+                # It is never made, so it must not count as in flight.
+                inner = inner.update(Completion(context.now, process, poll, Failed("replaced")))
+                number, draws = draw(draws)
+                step = Invoke(process, self._consume(consumer, log, number))
+            case _:
+                pass
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
+        return step, CommittingConsumers(inner, draws, consumers)
+
+    def update(self, completion: Completion) -> Generator:
+        inner = self.inner.update(completion)
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
+        call, outcome, consumers = completion.call, completion.outcome, dict(self.consumers)
+        if isinstance(call, Txn) and isinstance(outcome, Ok):
+            for worker, consumer in self.consumers.items():
+                if consumer.process == completion.process:
+                    consumers[worker] = consumer.after(call, outcome.values)
+        return CommittingConsumers(inner, self.draws, consumers)
+
+    def _consume(self, consumer: _Consumer, log: str, number: int) -> Txn:
+        """Return a poll, or the assignment of ``log`` and some others; ``number`` is random."""
+        in_use = [key.name for key in self.inner.keys]
+        number, turn = divmod(number, POLLS_PER_ASSIGNMENT)
+        if turn and not consumer.positions.keys().isdisjoint(in_use):
+            return Txn("", tuple(Poll(*position) for position in consumer.positions.items()))
+        assigned = {log: None}
+        for _ in range(LOGS_ASSIGNED_MAX - 1):
+            number, at = divmod(number, len(in_use))
+            assigned[in_use[at]] = None
+        return Txn("", tuple(map(ListCommitted, assigned)))
