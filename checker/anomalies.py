@@ -89,6 +89,7 @@ _OBJECTS: Final = {
     "began",
     "duplicate-id": "an identifier must not be given out twice",
     "G2": "if several clients each insert into a key only if it is empty, only one may succeed",
+    "malformed-answer": "an answer must have the form that the system's protocol prescribes",
     "wrong-echo": "an echo must return what was sent",
     "lost-entry": "an entry whose append was acknowledged must stay in the log",
     "diverging-logs": "all nodes must have the same entry at each place of the log",

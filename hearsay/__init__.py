@@ -17,6 +17,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from hearsay.checker.answers import MalformedAnswer
     from hearsay.checker.base import Choice, Inconsistent, Model
     from hearsay.checker.figures import Figure
     from hearsay.checker.verdict import Anomaly, Invalid
@@ -113,6 +114,7 @@ __all__ = [
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
+    "MalformedAnswer",
     "MalformedHistory",
     "Messages",
     "Model",
@@ -149,6 +151,7 @@ __all__ = [
 ]
 
 _MODULES: Final = {
+    "checker.answers": "MalformedAnswer",
     "checker.base": "Choice Inconsistent Model",
     "checker.figures": "Figure",
     "checker.verdict": "Anomaly Invalid",

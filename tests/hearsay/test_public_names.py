@@ -18,7 +18,8 @@ Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue De
 Acquire Release GenerateId Transfer Txn Send Poll Commit ListCommitted
 HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
-MaelstromClient MaelstromError Inspector Invalid Diagnosis Messages Arrow Evidence Wait
+MaelstromClient MaelstromError MalformedAnswer
+Inspector Invalid Diagnosis Messages Arrow Evidence Wait
 Multiplexed InnerCall Status LogEntry
 """
 

@@ -4,12 +4,15 @@ Type `hearsay run --system maelstrom --set bin=./my_node` and add a --workload: 
 broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or txn-rw-register.
 """
 
+import json
 import shlex
 from collections.abc import Sequence
 from contextlib import closing
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
+
+from msgspec import Meta
 
 from hearsay import (
     Add,
@@ -35,6 +38,10 @@ from hearsay import (
 SETS = ("broadcast", "set", "set-full")
 SET_SIZE_MAX = 1_000_000
 
+Integer = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
+REGISTER_STEPS = list[tuple[str, int, Integer | None]]
+LIST_STEPS = list[tuple[str, int, Integer | list[Integer] | None]]
+
 
 class Client(MaelstromClient):
     def __init__(self, node: Node) -> None:
@@ -45,9 +52,9 @@ class Client(MaelstromClient):
     def call(self, call: Call) -> Outcome:
         match call:
             case Txn(micro=(Write(value=value), Read())) if self.workload == "echo":
-                return Ok((self.ask("echo", echo=value)["echo"],))
+                return Ok((self.echo(value),))
             case GenerateId():
-                return Ok((self.ask("generate")["id"],))
+                return Ok((self.generate(),))
             case Increment(by=by):
                 self.ask("add", delta=by)
             case Add(key=key, element=int(element)):
@@ -72,11 +79,36 @@ class Client(MaelstromClient):
             case Txn(micro=(Poll(key=key, start=start),)):
                 return Ok((self.poll(key, start or 0),))
             case Txn(micro=steps):
-                done = self.ask("txn", txn=[encode_step(step) for step in steps])["txn"]
-                return Ok(tuple(value for kind, _, value in done if kind == "r"))
+                return Ok(self.transact([encode_step(step) for step in steps]))
             case _:
                 raise NotImplementedError(call)
         return Ok()
+
+    def echo(self, payload: object) -> object:
+        answer = self.ask("echo", echo=payload)
+        echoed = answer.field("echo", type(payload))
+        if isinstance(echoed, str) and echoed.isdecimal():  # That would pass for a client's slip.
+            answer.reject(f"the payload was {json.dumps(payload)}")
+        return echoed
+
+    def generate(self) -> object:
+        """Return a new identifier.  Any JSON is one; the unusual ones are recorded as text."""
+        given = self.ask("generate")["id"]
+        is_number = type(given) is int and abs(given) < 2**63
+        is_word = isinstance(given, str) and given and given.isprintable()
+        return given if is_number or is_word else ("json", json.dumps(given, sort_keys=True))
+
+    def transact(self, steps: list[tuple[str, int, Any]]) -> tuple[Any, ...]:
+        """Return what the reads among ``steps`` saw; the answer must repeat all else."""
+        answer = self.ask("txn", txn=steps)
+        is_append = self.workload in ("append", "insert")
+        done = answer.field("txn", LIST_STEPS if is_append else REGISTER_STEPS)
+        if [(kind, key, None if kind == "r" else value) for kind, key, value in done] != steps:
+            answer.reject(f"the steps were {json.dumps(steps)}")
+        reads = tuple(value for kind, _, value in done if kind == "r")
+        if is_append and any(isinstance(value, int) for value in reads):
+            answer.reject("a read must return a list or null")
+        return reads
 
     def state(self) -> Any:
         """Read the node's whole state: the sorted elements of its set, or its counter's value."""
@@ -85,7 +117,7 @@ class Client(MaelstromClient):
 
     def read(self, key: str) -> Any:
         try:
-            return self.ask("read", key=number(key))["value"]
+            return self.ask("read", key=number(key)).field("value", Integer | None)
         except MaelstromError as error:
             if error.code == 20:  # There is no such key.
                 return None

@@ -6,9 +6,10 @@ import json
 import os
 import socket
 from itertools import count
-from typing import Any, Final, NoReturn
+from typing import Final
 
 from hearsay.systems.interface.node import Node
+from hearsay.systems.maelstrom.answer import Answer
 
 ERRORS: Final = {
     0: "timeout",
@@ -41,21 +42,6 @@ class MaelstromError(Exception):
         self.code: Final = code
 
 
-class FieldMissing(Exception):
-    """A node's answer lacks a required field, so the outcome of the call is unknown."""
-
-
-class _Answer(dict[str, Any]):
-    """The body of an answer; reading a field that it lacks raises ``FieldMissing``."""
-
-    def __init__(self, body: dict[str, Any], node: str, asked: str) -> None:
-        super().__init__(body)
-        self._place: Final = f"{node} answered {asked!r} with {body.get('type')!r}"
-
-    def __missing__(self, field: str) -> NoReturn:
-        raise FieldMissing(f"{self._place}, which lacks the field {field!r}")
-
-
 class MaelstromClient:
     """A client of one node, which sends one request at a time."""
 
@@ -68,23 +54,25 @@ class MaelstromClient:
         self._connection = socket.create_connection((node.host, node.port()))
         self._answers = self._connection.makefile("rb")
 
-    def ask(self, kind: str, **fields: object) -> dict[str, Any]:
+    def ask(self, kind: str, **fields: object) -> Answer:
         """Send a request of the type ``kind``, and return the body of the answer.
 
-        Reading a field that the answer lacks raises ``FieldMissing``.
+        ``answer.field("value", int)`` returns a field after checking its type.
 
         Raises:
             MaelstromError: The node answered with an error.
+            MalformedAnswer: The answer has the wrong type; or, later, a field is missing or wrong.
             ConnectionError: The node has ended.
         """
         self._sent += 1
         body = {"type": kind, "msg_id": self._sent, **fields}
         self._connection.sendall(json.dumps({**self._names, "body": body}).encode() + b"\n")
         for line in self._answers:
-            answer = _Answer(json.loads(line)["body"], self._names["dest"], kind)
-            if answer.get("in_reply_to") == self._sent:
+            body = json.loads(line)["body"]
+            if body.get("in_reply_to") == self._sent:
+                answer = Answer(body, self._names["dest"], kind)
                 if answer["type"] == "error":
-                    raise MaelstromError(answer["code"], answer.get("text", ""))
+                    raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
         raise ConnectionError("the node has ended")
 

@@ -131,8 +131,10 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
     command = f"{sys.executable} {script}"
     async with cluster(tmp_path / "nodes", "lin-kv", command, nodes=1) as system:
         client = system.client(PROCESS, 0)
-        said = "n0 answered 'read' with 'read_ok', which lacks the field 'value'"
-        assert await client.call(Read("k0")) == Indeterminate(f"FieldMissing: {said}")
+        outcome = await client.call(Read("k0"))
+        assert isinstance(outcome, Indeterminate)
+        assert outcome.reason.startswith("MalformedAnswer: n0 answered 'read' with {")
+        assert outcome.reason.endswith("but it lacks the field 'value'")
         await client.close()
         assert system.guarded.wrong is None, "the client is right"
 
