@@ -56,6 +56,8 @@ class LinkCounts:
             and the switch counts no bytes, requests or replies.
         packets_dropped, packets_delayed, packets_repeated: Those that a fault dropped, and so on.
         datagrams_refused: UDP datagrams that the switch answered with "port unreachable".
+        dropped, slowed, repeated, straggled: Messages that a fault dropped, and so on. A router
+            counts nothing else.
     """
 
     bytes_passed: int = 0
@@ -79,6 +81,10 @@ class LinkCounts:
     packets_delayed: int = 0
     packets_repeated: int = 0
     datagrams_refused: int = 0
+    dropped: int = 0
+    slowed: int = 0
+    repeated: int = 0
+    straggled: int = 0
 
     def __sub__(self, other: LinkCounts) -> LinkCounts:
         return LinkCounts(

@@ -1,7 +1,7 @@
 """Describe what happened on links, and whether a condition affected any traffic.
 
 Proxies count bytes and connections, and the switch packets and connections (see ``LinkCounts``);
-the simulated network counts messages.
+the simulated network and a router count messages.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _SAID: Final = (
     ("replies_dropped", "dropped", "reply"),
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
-    # The counters of the simulated network:
+    # The counters of the simulated network, and of a router:
     ("dropped", "dropped", "message"),
     ("slowed", "slowed", "message"),
     ("repeated", "repeated", "message"),
@@ -102,7 +102,7 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
         case Slow():
             return "bytes_delayed", "packets_delayed", "slowed"
         case Throttled():
-            return "bytes_delayed", "packets_delayed", "narrowed", "dropped"
+            return "bytes_delayed", "packets_delayed", "narrowed", "slowed", "dropped"
         case HalfOpen():
             return "connections_deserted", "dropped", "broken"
         case SlowClose():

@@ -19,7 +19,7 @@ from hearsay.nemesis.fault import (
 )
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.damage import is_damage, needs_files
-from hearsay.nemesis.faults.network import CUT, Imposed, Partition
+from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
 from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
@@ -44,6 +44,8 @@ from hearsay.systems.faults.clock_means import CLOCK_MEANS
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.system import System, knows_leader, overrides
+from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.maelstrom.stations import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.systems.means import Means
 from hearsay.systems.supervisor.trial import SUPERVISOR
 
@@ -126,6 +128,7 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
 def _means(system: System, clocks: Means) -> Mapping[type, Means]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
     signals = Means("signals")
+    carrier = Means("a router" if isinstance(system.messages, MaelstromNetwork) else "proxies")
     table: dict[type, Means] = {
         Reconfigurable: _METHODS,
         Skewable: clocks,
@@ -134,7 +137,7 @@ def _means(system: System, clocks: Means) -> Mapping[type, Means]:
         DiskFaulty: SUPERVISOR,
         Crashable: SUPERVISOR,
         Damageable: Means("changing files"),
-        LinkFault: _SWITCH if system.network == "hosts" else Means("proxies"),
+        LinkFault: _SWITCH if system.network == "hosts" else carrier,
         Terminable: signals,
         Pausable: _METHODS if overrides(system, "pause") else signals,
         Killable: _METHODS if overrides(system, "kill") else signals,
@@ -159,7 +162,9 @@ def _lacking(system: System) -> Mapping[type, str]:
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
-    if system.network == "hosts":
+    if isinstance(system.messages, MaelstromNetwork):
+        lacking |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
+    elif system.network == "hosts":
         lacking[RpcFault] = "runs on hosts, where Hearsay sees no calls; use --network proxies"
     elif system.messages in (None, "lines"):
         lacking[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"

@@ -35,6 +35,7 @@ from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload
@@ -184,7 +185,8 @@ def _system_for(options: RunOptions) -> System:
             " hosts cannot reach; use --network proxies"
         )
     entry = SYSTEMS.get(options.system)
-    if system.network == "hosts" and entry is not None and entry.needs_proxies:
+    is_routed = isinstance(system.messages, MaelstromNetwork)
+    if system.network == "hosts" and (is_routed or (entry is not None and entry.needs_proxies)):
         raise BadInput(f"--network hosts: {options.system} runs only with --network proxies")
     return system
 
@@ -266,7 +268,10 @@ def _require_complete(system: System) -> None:
             raise BadInput(
                 f"--system: {name} has failpoints, so it needs command(), impose() and lift()"
             )
-    if system.messages not in (None, "lines", "grpc") and not hasattr(system.messages, "carries"):
+    if isinstance(system.messages, MaelstromNetwork):
+        if "command" not in written:
+            raise BadInput(f"--system: {name} has a MaelstromNetwork, so it needs command()")
+    elif system.messages not in (None, "lines", "grpc") and not hasattr(system.messages, "carries"):
         raise BadInput(
             f'--system: {name}.messages is {system.messages!r}, not "lines", "grpc" or a parser'
         )

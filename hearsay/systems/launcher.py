@@ -1,7 +1,8 @@
 """Start a user's program, with a guard that kills whatever the program leaves running.
 
     python -m hearsay.systems.launcher --listens 127.0.0.1:PORT --directory D \\
-        --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX]
+        --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX] \\
+        [--pipes STDIN STDOUT]
 
 This process itself becomes the program (``exec``), so that its process ID is the program's.  The
 guard is a process outside the program's tree.  The guard reports on stdout when the port accepts
@@ -20,7 +21,7 @@ import select
 import signal
 import socket
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -46,7 +47,7 @@ MARK: Final = "HEARSAY_NODE"
 
 It is set for the user's program, whose children inherit it. But some processes overwrite their
 environment, as PostgreSQL's do. So there is a second mark: the program's standard input is an empty
-in-memory file (memfd) named after the variable and its value.
+in-memory file (memfd) named after the variable and its value, unless ``--pipes`` names another.
 """
 
 
@@ -59,6 +60,7 @@ def main() -> None:
     parser.add_argument("--user")
     parser.add_argument("--supervisor", type=int)
     parser.add_argument("--filter", type=bytes.fromhex)
+    parser.add_argument("--pipes", type=int, nargs=2, default=())
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
     command: list[str] = json.loads(options.command)
@@ -67,10 +69,13 @@ def main() -> None:
         die_with_parent(options.parent)
         program = os.getpid()
         environment[MARK] = f"{options.parent}.{program}"
-        _leave_guard(program, options.parent, options.listens)
+        _leave_guard(program, options.parent, options.listens, options.pipes)
         adopt_orphans()  # Done earlier, this would make the guard a child of the program.
         os.dup2(memfd_create(f"{MARK}={environment[MARK]}"), 0)
         os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
+        for standard, pipe in enumerate(options.pipes):
+            os.dup2(pipe, standard)
+            os.close(pipe)
         os.chdir(options.directory)
         if options.user is not None:
             _become(options.user, environment)
@@ -92,7 +97,7 @@ def _become(user: str, environment: dict[str, str]) -> None:
     environment |= {name: account["env"][name] for name in ("HOME", "USER", "LOGNAME", "TMPDIR")}
 
 
-def _leave_guard(program: int, harness: int, listens: str) -> None:
+def _leave_guard(program: int, harness: int, listens: str, pipes: Sequence[int]) -> None:
     """Start the guard: the process that will kill whatever the user's program leaves running.
 
     A double fork keeps it from being a child of that program.
@@ -104,6 +109,8 @@ def _leave_guard(program: int, harness: int, listens: str) -> None:
     if os.fork() == 0:
         host, _, port = listens.rpartition(":")
         try:
+            for pipe in pipes:  # They must end with the program.
+                os.close(pipe)
             _guard(program, harness, (host, int(port)))
         except Exception as error:  # noqa: BLE001  No program may run without its guard.
             print(CANNOT, repr(error), file=sys.stderr, flush=True)

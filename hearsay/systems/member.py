@@ -18,6 +18,7 @@ from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
+from hearsay.systems.maelstrom.station import Station
 from hearsay.systems.trace_file import note_restart
 
 
@@ -33,6 +34,7 @@ class Member:
         supply: PowerSupply | None = None,
         *,
         host: Host | None = None,
+        station: Station | None = None,
     ) -> None:
         """Represent ``node``; if Hearsay runs it as ``process``, ``command`` is its first one."""
         self.node = node
@@ -42,6 +44,7 @@ class Member:
         self._command = command
         self._supply = supply
         self._host = host
+        self._station = station
         self._is_down = False
         self._is_paused = False
 
@@ -70,9 +73,17 @@ class Member:
                     self._command = await self._guarded.command(now)
                 if self._supply is not None:
                     await asyncio.to_thread(self._supply.wake)
-                with on(self._host):
-                    await self.process.start("--command", json.dumps(self._command))
+                await self._launch(self.process)
         self._is_down = False
+
+    async def _launch(self, process: ChildProcess) -> None:
+        command = "--command", json.dumps(self._command)
+        if self._station is None:
+            with on(self._host):
+                await process.start(*command)
+        else:
+            with self._station.pipes(process) as pipes:
+                await process.start(*command, "--pipes", *map(str, pipes), inherited=pipes)
 
     def begin_anew(self) -> None:
         """Let the next start be a first one, because the node's directory has been emptied."""

@@ -16,6 +16,7 @@ from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.systems.hosts.host import Host
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System
+from hearsay.systems.maelstrom.network import MaelstromNetwork
 
 
 class Network(Protocol):
@@ -55,6 +56,7 @@ class Proxies:
     ) -> None:
         """Reserve ports and make proxies; ``roots`` maps running nodes to their first processes."""
         self._messages = system.messages
+        assert not isinstance(system.messages, MaelstromNetwork)
         with ExitStack() as opened:
             self._ports = {
                 (node, service): opened.enter_context(closing(ReservedPort()))

@@ -24,7 +24,7 @@ from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death, describe
+from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.base import DeathWatch, OperationClient, all_of
@@ -46,6 +46,9 @@ from hearsay.systems.launching import hand_over, process_of, require_launched
 from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.logs import LogFollower
+from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.maelstrom.station import Station
+from hearsay.systems.maelstrom.stations import Stations
 from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies
 from hearsay.systems.polling import Polling
@@ -118,11 +121,14 @@ class SystemRunner(Linked, Machines, Operator):
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        self._network = (
-            Hosts(self.nodes, system.ports, rng)
-            if system.network == "hosts"
-            else Proxies(system, self.nodes, rng, self._first_processes)
-        )
+        self._stations: Mapping[str, Station] = {}
+        if isinstance(system.messages, MaelstromNetwork):
+            self._network = stations = Stations(system.messages, self.nodes, workload, rng)
+            self._stations = stations.by_node
+        elif system.network == "hosts":
+            self._network = Hosts(self.nodes, system.ports, rng)
+        else:
+            self._network = Proxies(system, self.nodes, rng, self._first_processes)
         self.guarded = GuardedSystem(system, *map(self._network.host, (HARNESS, CLIENTS)))
         self._elsewhere = (
             ClientProcesses(self.guarded, client_processes, concurrency)
@@ -153,7 +159,9 @@ class SystemRunner(Linked, Machines, Operator):
         self._disks = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
         self._serving: set[str] = set()
-        self._bypasses = Bypasses(dict if system.network == "hosts" else self._first_processes)
+        self._bypasses = Bypasses(
+            self._first_processes if isinstance(self._network, Proxies) else dict
+        )
         self._firewall = Firewall(self.guarded, lambda: self._direct)
         self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
@@ -452,7 +460,7 @@ class SystemRunner(Linked, Machines, Operator):
     def _require_no_early_death(self) -> None:
         """Raise ``ProcessFailed`` if a node started but then died before the run began."""
         if (death := self._early_death) is not None:
-            problem = f"{death.name} {describe(death.status)} before the run began"
+            problem = f"{death.name} {death.cause} before the run began"
             raise self._failure(death.name, problem, death.last_log_lines)
 
     async def _launch(self, node: NodeId) -> None:
@@ -659,7 +667,15 @@ class SystemRunner(Linked, Machines, Operator):
             environment = self._prepare_clock(node, command)
             process = process_of(node, environment, self._died, self._supervise(node))
             supply, own = self._supplies.get(name), self._network.host(name)
-            self._members[name] = Member(self.guarded, node, process, command, supply, host=own)
+            self._members[name] = Member(
+                self.guarded,
+                node,
+                process,
+                command,
+                supply,
+                host=own,
+                station=self._stations.get(name),
+            )
             process.on_start = partial(self.events.started, name)
         else:
             host, port = await self.guarded.address(node)
@@ -692,6 +708,6 @@ class SystemRunner(Linked, Machines, Operator):
         if self.on_death is None:
             self._early_death = self._early_death or death
         elif not self._is_damaged(node := NodeId(death.name)):
-            self.on_death(node, describe(death.status), death.last_log_lines)
+            self.on_death(node, death.cause, death.last_log_lines)
         elif self._recovers_from(death):
             self._starting[node] = asyncio.create_task(self._start(node))

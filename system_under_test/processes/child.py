@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -28,15 +29,21 @@ _ROOT: Final = Path(__file__).parents[3]
 class Death:
     """A process that ended although nobody asked it to.
 
-    ``status`` is its exit code, or the negative number of the signal that killed it.
+    ``status`` is its exit code, or the negative number of the signal that killed it. If it was
+    rejected, ``offence`` says what it had done.
     """
 
     name: str
     status: int
     last_log_lines: tuple[str, ...]
+    offence: str = ""
+
+    @property
+    def cause(self) -> str:
+        return self.offence or describe(self.status)
 
     def __str__(self) -> str:
-        return "\n  ".join((f"{self.name} {describe(self.status)}", *self.last_log_lines))
+        return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
 
 
 class ChildProcess:
@@ -71,6 +78,7 @@ class ChildProcess:
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
         self._asked_to_end = False
+        self._offence = ""
         self._has_paused = False
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
@@ -94,11 +102,11 @@ class ChildProcess:
             raise ProcessFailed(f"{self.name} is not running")
         return self._process.pid
 
-    async def start(self, *more: str) -> dict[str, Any]:
+    async def start(self, *more: str, inherited: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
 
-        ``more`` are arguments for this start only. If the process is already running, do nothing
-        and return an empty dictionary.
+        ``more`` are arguments, and ``inherited`` descriptors, for this start only. If the process
+        is already running, do nothing and return an empty dictionary.
 
         Raises:
             ProcessFailed: It ended, or was not ready in time and was killed.
@@ -117,7 +125,7 @@ class ChildProcess:
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,
-                pass_fds=self._inherited,
+                pass_fds=(*self._inherited, *inherited),
                 start_new_session=True,
                 env={
                     "GRPC_VERBOSITY": "ERROR",
@@ -126,6 +134,7 @@ class ChildProcess:
                 },
             )
         self._process = process
+        self._offence = ""
         self._stopped = ()
         self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
         self._watch = in_background(self._watch_end(process))
@@ -138,7 +147,7 @@ class ChildProcess:
             if not ready:
                 await self.kill()
         if not self.running:
-            raise self._failed("exited right after it became ready")
+            raise self._failed(self._offence or "exited right after it became ready")
         self._asked_to_end = False
         return said
 
@@ -148,6 +157,18 @@ class ChildProcess:
         ``may=False`` cancels this.
         """
         self._asked_to_end = may
+
+    def reject(self, offence: str) -> None:
+        """Kill the process as if it had crashed; ``offence`` goes on from its name, and says why."""
+        self._offence = offence
+        if self.running:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
+
+    def note(self, text: str) -> None:
+        """Add a line of our own to the process's log."""
+        with suppress(OSError), self._log.open("a", encoding="utf-8") as log:
+            log.write(f"hearsay: {text}\n")
 
     async def ended(self) -> None:
         """Wait until the process is not running."""
@@ -227,14 +248,15 @@ class ChildProcess:
                     failed = self._failed(f"was not ready within {START_TIMEOUT_S:g} s")
                     raise NotReady(str(failed)) from error
         if not line:
-            raise self._failed(describe(await process.wait()))
+            status = await process.wait()
+            raise self._failed(self._offence or describe(status))
         said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
         return said
 
     async def _watch_end(self, process: asyncio.subprocess.Process) -> None:
         status = await process.wait()
         if not self._asked_to_end:
-            self._on_death(Death(self.name, status, self._last_log_lines()))
+            self._on_death(Death(self.name, status, self._last_log_lines(), self._offence))
 
     async def _ended(self) -> None:
         """Wait until the process started last, if any, has exited and its exit has been handled."""

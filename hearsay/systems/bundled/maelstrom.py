@@ -8,9 +8,8 @@ import json
 import shlex
 from collections.abc import Sequence
 from contextlib import closing
-from functools import cached_property
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from msgspec import Meta
 
@@ -151,19 +150,23 @@ class Maelstrom(System):
     )
     default_workload, default_faults, default_timeout_ms = "lin-kv", (), 5_000
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
-    messages = "lines"
     bin: str = ""
+    latency: int = 0  # In milliseconds.
+    latency_dist: Literal["constant", "uniform", "exponential"] = "constant"
+    topology: Literal["grid", "line", "tree", "tree2", "tree3", "tree4", "total"] = "grid"
 
-    @cached_property
-    def maelstrom(self) -> MaelstromNetwork:
-        return MaelstromNetwork()
+    @property
+    def messages(self) -> MaelstromNetwork:  # type: ignore[override]
+        return MaelstromNetwork(
+            latency_ms=self.latency, distribution=self.latency_dist, topology=self.topology
+        )
 
     def command(self, node: Node) -> list[str]:
+        del node
         if not self.bin:
             raise ValueError("no node program was given; name it with --set bin=./my_node")
         words = shlex.split(self.bin)
-        program = [str(Path(word).resolve()) if Path(word).exists() else word for word in words]
-        return self.maelstrom.command(node, program)
+        return [str(Path(word).resolve()) if Path(word).exists() else word for word in words]
 
     def connect(self, node: Node) -> Client:
         return Client(node)
@@ -177,11 +180,6 @@ class Maelstrom(System):
                 states[node.name] = client.state()
         differ = [name for name in states if states[name] != states[nodes[0].name]]
         return f"{nodes[0].name} and {differ[0]} hold different values" if differ else None
-
-    def teardown(self, nodes: Sequence[Node]) -> None:
-        del nodes
-        self.maelstrom.close()
-        del self.maelstrom  # The next run creates a new network.
 
 
 system = Maelstrom()

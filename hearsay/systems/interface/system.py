@@ -17,6 +17,7 @@ from hearsay.nemesis.proxy.messages import Multiplexed
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import Failpoint
 from hearsay.systems.interface.node import Node
+from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:
@@ -129,7 +130,8 @@ class System(abc.ABC):
         messages: How proxies can tell single messages apart.  With "lines", each message between
             nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
             "grpc" (without TLS), ``lossy`` and all faults of single RPCs work.  If a gRPC stream
-            carries many calls, give its parser, a ``Multiplexed``, instead.
+            carries many calls, give its parser, a ``Multiplexed``, instead.  With a
+            ``MaelstromNetwork``, nodes use stdin and stdout, and a router replaces the proxies.
         smart_clients: True if a client reaches all nodes (``node.peers``) and chooses among them,
             as one that follows redirects does.  Each process then keeps one client, which is called
             even while its node is down.  After each call, set the client's attribute ``asked`` to
@@ -179,7 +181,7 @@ class System(abc.ABC):
     target_files: Sequence[str] = ()
     syncs_directories: bool = False
     tolerates_damage: bool = False
-    messages: Literal["lines", "grpc"] | Multiplexed | None = None
+    messages: Literal["lines", "grpc"] | Multiplexed | MaelstromNetwork | None = None
     smart_clients: bool = False
     never_blocks: bool = False
     failpoints: Sequence[str] = ()

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import os
 import socket
-from itertools import count
 from typing import Final
 
 from hearsay.systems.interface.node import Node
@@ -29,10 +27,6 @@ ERRORS: Final = {
 After error 0, 13 or any unlisted error, the request may still have taken effect.
 """
 
-_NUMBERS: Final = count(1)
-_FIRST_PROCESS: Final = os.getpid()
-_CLIENTS_MAX: Final = 10**7
-
 
 class MaelstromError(Exception):
     """A node answered with an error; ``code`` is one of ``ERRORS``, or the node's own."""
@@ -46,10 +40,8 @@ class MaelstromClient:
     """A client of one node, which sends one request at a time."""
 
     def __init__(self, node: Node) -> None:
-        """Connect to ``node``, which must have been started with ``MaelstromNetwork.command``."""
-        # Clients in different processes must not have the same name.
-        number = (os.getpid() - _FIRST_PROCESS) % 2**22 * _CLIENTS_MAX + next(_NUMBERS)
-        self._names = {"src": f"c{number}", "dest": node.name}
+        """Connect to ``node``, of a system whose ``messages`` are a ``MaelstromNetwork``."""
+        self._node = node.name
         self._sent = 0
         self._connection = socket.create_connection((node.host, node.port()))
         self._answers = self._connection.makefile("rb")
@@ -66,11 +58,11 @@ class MaelstromClient:
         """
         self._sent += 1
         body = {"type": kind, "msg_id": self._sent, **fields}
-        self._connection.sendall(json.dumps({**self._names, "body": body}).encode() + b"\n")
+        self._connection.sendall(json.dumps(body, separators=(",", ":")).encode() + b"\n")
         for line in self._answers:
-            body = json.loads(line)["body"]
+            body = json.loads(line)
             if body.get("in_reply_to") == self._sent:
-                answer = Answer(body, self._names["dest"], kind)
+                answer = Answer(body, self._node, kind)
                 if answer["type"] == "error":
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer

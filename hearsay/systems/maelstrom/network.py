@@ -1,100 +1,75 @@
-"""Connect nodes that speak Maelstrom's protocol to the network of a run."""
+"""The settings of a network for nodes that speak Maelstrom's protocol: latency and topology."""
 
 from __future__ import annotations
 
-import json
+import math
 import random
-import socketserver
-import sys
-import threading
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal, TypeAlias, assert_never, get_args
 
-import msgspec
-
-from hearsay.system_under_test.processes.ports import LOOPBACK
-from hearsay.systems.interface.node import Node
-from hearsay.systems.maelstrom.host import NodeLaunch
-from hearsay.systems.maelstrom.services import MALFORMED, all_services, error
-
-HOST: Final = "hearsay.systems.maelstrom.host"
+LatencyDistribution: TypeAlias = Literal["constant", "uniform", "exponential"]
+Topology: TypeAlias = Literal["grid", "line", "tree", "tree2", "tree3", "tree4", "total"]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MaelstromNetwork:
-    """The network for Maelstrom nodes, which send and receive messages on stdout and stdin.
+    """As ``System.messages``, it says that nodes speak Maelstrom's protocol on stdin and stdout.
 
-    Nodes reach each other through Hearsay's proxies, so that faults act on their messages.  They
-    also reach Maelstrom's services ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``, which no
-    fault disturbs.
+    Hearsay then sends each node ``init`` whenever it starts, and delivers every message to its
+    ``dest``: a node, a ``MaelstromClient``, or one of the services ``lin-kv``, ``seq-kv``,
+    ``lww-kv`` and ``lin-tso``.
+
+    Attributes:
+        latency_ms: The mean time that a message takes, unless it is from or to a client.
+        distribution: "constant", "uniform" (from 0 to twice the mean) or "exponential".
+        topology: The neighbours of which nodes are told in the workload broadcast: "grid", "line",
+            "total", or a tree with up to so many children a node: "tree2" (or "tree") to "tree4".
     """
 
-    def __init__(self) -> None:
-        """Start a thread that runs Maelstrom's services, such as the key-value store lin-kv."""
-        self._server = _Services()
-        threading.Thread(target=self._server.serve_forever, name="services", daemon=True).start()
+    latency_ms: float = 0
+    distribution: LatencyDistribution = "constant"
+    topology: Topology = "grid"
 
-    def command(self, node: Node, program: Sequence[str]) -> list[str]:
-        """Return the command that runs ``program`` as ``node``, for ``System.command``.
+    def __post_init__(self) -> None:
+        for word, kind in ((self.distribution, LatencyDistribution), (self.topology, Topology)):
+            if word not in get_args(kind):
+                raise ValueError(f"{word!r} is not one of {', '.join(get_args(kind))}")
 
-        The node then listens on ``node.port()``, where ``MaelstromClient`` sends it requests.
-        At each start, the program is sent ``init`` (and ``topology``, for the broadcast workload),
-        and must answer.
+    def draw_latency_s(self, rng: random.Random) -> float:
+        """Draw the seconds that one message takes."""
+        mean = self.latency_ms / 1000
+        match self.distribution:
+            case "constant":
+                return mean
+            case "uniform":
+                return rng.uniform(0, 2 * mean)
+            case "exponential":
+                return mean * rng.expovariate(1)
+            case _:
+                assert_never(self.distribution)
 
-        Args:
-            node: The node.
-            program: The program, which speaks Maelstrom's protocol, and its arguments.
-        """
-        names = list(node.members)
-        greetings: list[dict[str, Any]] = [
-            {"type": "init", "node_id": node.name, "node_ids": names}
-        ]
-        if node.workload == "broadcast":
-            others = {name: [other for other in names if other != name] for name in names}
-            greetings.append({"type": "topology", "topology": others})
-        host, port = self._server.server_address[:2]
-        plan = NodeLaunch(
-            name=node.name,
-            listen=f"{LOOPBACK}:{node.port()}",
-            program=program,
-            greetings=greetings,
-            ways={**node.peers, **dict.fromkeys(self._server.services, f"{host!s}:{port}")},
-        )
-        return [sys.executable, "-m", HOST, "--plan", msgspec.json.encode(plan).decode()]
+    def neighbours(self, nodes: Sequence[str]) -> dict[str, list[str]]:
+        """Map each of ``nodes`` to its neighbours, in the order in which Maelstrom lists them."""
+        count = len(nodes)
+        return {
+            node: [nodes[other] for other in self._beside(place, count) if 0 <= other < count]
+            for place, node in enumerate(nodes)
+        }
 
-    def close(self) -> None:
-        """Stop the server of Maelstrom's built-in services, such as ``lin-kv``."""
-        self._server.shutdown()
-        self._server.server_close()
-
-
-class _Services(socketserver.ThreadingTCPServer):
-    """A server that answers the nodes' requests to Maelstrom's services, one at a time."""
-
-    daemon_threads = True
-    block_on_close = False
-
-    def __init__(self) -> None:
-        super().__init__((LOOPBACK, 0), _Connection)
-        # A fixed seed will do: the services' choices depend on the run's timing anyway.
-        self.services: Final = all_services(random.Random(0))
-        self._turn = threading.Lock()
-
-    def answer(self, message: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the message that answers ``message``."""
-        body = message["body"]
-        try:
-            with self._turn:
-                answer = self.services[message["dest"]](message["src"], body)
-        except (LookupError, TypeError) as problem:
-            answer = error(MALFORMED, f"{type(problem).__name__}: {problem}")
-        if "msg_id" in body:
-            answer["in_reply_to"] = body["msg_id"]
-        return {"src": message["dest"], "dest": message["src"], "body": answer}
-
-
-class _Connection(socketserver.StreamRequestHandler):
-    server: _Services
-
-    def handle(self) -> None:
-        for line in self.rfile:
-            self.wfile.write(json.dumps(self.server.answer(json.loads(line))).encode() + b"\n")
+    def _beside(self, place: int, count: int) -> list[int]:
+        """Return the places next to ``place``; some may lie outside the ``count`` that exist."""
+        match self.topology:
+            case "grid":
+                side = math.ceil(math.sqrt(count))
+                in_row = (near for near in (place + 1, place - 1) if near // side == place // side)
+                return [place + side, place - side, *in_row]
+            case "line":
+                return [place - 1, place + 1]
+            case "tree" | "tree2" | "tree3" | "tree4":
+                width = int(self.topology.removeprefix("tree") or 2)
+                return [(place - 1) // width, *range(place * width + 1, (place + 1) * width + 1)]
+            case "total":
+                return [other for other in range(count) if other != place]
+            case _:
+                assert_never(self.topology)

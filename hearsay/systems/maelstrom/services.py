@@ -13,6 +13,8 @@ from itertools import count
 from typing import Any, Final, TypeAlias
 
 Body: TypeAlias = Mapping[str, Any]
+Service: TypeAlias = Callable[[str, Body], dict[str, Any]]
+"""Takes the name of a client and the body of its request; returns the body of the answer."""
 
 NOT_SUPPORTED: Final = 10
 MALFORMED: Final = 12
@@ -134,8 +136,8 @@ class TimestampOracle:
         return {"type": "ts_ok", "ts": next(self._numbers)}
 
 
-def all_services(rng: random.Random) -> dict[str, Callable[[str, Body], dict[str, Any]]]:
-    """Map each service's name to its handler: ``(client, request body) -> answer body``."""
+def all_services(rng: random.Random) -> dict[str, Service]:
+    """Return new services, by their names."""
     return {
         "lin-kv": LinearizableStore().answer,
         "seq-kv": SequentialStore(rng).answer,

@@ -1,0 +1,209 @@
+"""The router: it delivers each message to its ``dest``, after latency and the faults of links."""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import random
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import count
+from typing import Any, Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from hearsay.nemesis.gate import Gate
+from hearsay.nemesis.layer import LinkLayer
+from hearsay.system_under_test.conditions import Condition, fate_of_request
+from hearsay.system_under_test.control import CLIENTS
+from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.maelstrom.services import MALFORMED, Service, all_services, error
+
+
+class Message(msgspec.Struct, gc=False):
+    """One line of the protocol.  The router numbers the messages, and never looks into a body."""
+
+    src: str
+    dest: str
+    body: msgspec.Raw
+    id: int | None = None
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        return msgspec.json.decode(self.body, type=dict[str, Any])
+
+
+def message_of(src: str, dest: str, fields: dict[str, Any]) -> Message:
+    return Message(src, dest, msgspec.Raw(msgspec.json.encode(fields)))
+
+
+class BadMessage(Exception):
+    """A node printed a line that cannot be delivered; the text goes on from the node's name."""
+
+
+Inbox: TypeAlias = Callable[[Message], bool]
+"""Takes a message for its receiver; returns ``False`` if it is lost instead."""
+
+_DECODER: Final = msgspec.json.Decoder(Message)
+_QUOTED_MAX: Final = 200
+
+
+class _Flight(NamedTuple):
+    """A message under way.  Without faults it would be due at ``undisturbed``; all are seconds."""
+
+    due: float
+    number: int
+    departed: float
+    undisturbed: float
+    sender: str
+    message: Message
+    gate: Gate | None
+
+
+class Router(LinkLayer):
+    """Carries the messages of nodes, clients and services, in callbacks of the event loop.
+
+    A message takes the link from whoever really sent it, whatever its ``src`` says. It is lost if
+    that link is cut when it departs or when it is due. No fault hits a message that a node sends to
+    itself, or that is from or to a service.
+    """
+
+    def __init__(self, nodes: Sequence[str], network: MaelstromNetwork, rng: random.Random) -> None:
+        """Make the links and services; each of ``nodes`` must then be put into ``inboxes``."""
+        super().__init__((*nodes, CLIENTS), rng)
+        self._loop = asyncio.get_running_loop()
+        self._network = network
+        self._rng = rng
+        services = all_services(random.Random(rng.random()))
+        self._names = f"nodes ({nodes[0]} to {nodes[-1]}), services ({', '.join(services)})"
+        self.inboxes: Final[dict[str, Inbox]] = {
+            name: partial(self._serve, service) for name, service in services.items()
+        }
+        self._clients: set[str] = set()
+        self._between = {(link.source, link.target): gate for link, gate in self._gates.items()}
+        self.number: Final = count().__next__
+        """Returns the ``id`` of the next message."""
+        self._flights: list[_Flight] = []
+        self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def carries_peers(self) -> bool:
+        return True  # The nodes have no other way.
+
+    def add_client(self, inbox: Inbox) -> str:
+        """Return the name of a new client.  No name is used twice, so late answers reach nobody."""
+        name = f"c{len(self._clients) + 1}"
+        self._clients.add(name)
+        self.inboxes[name] = inbox
+        return name
+
+    def parse(self, line: bytes) -> Message:
+        """Return the message in a line that a node has printed; raise ``BadMessage`` if none."""
+        try:
+            line.decode()  # The decoder does not check the text of a body that it skips.
+            message = _DECODER.decode(line)
+        except msgspec.ValidationError as problem:
+            raise _bad(f"printed a malformed message ({problem})", line) from None
+        except (ValueError, RecursionError):
+            raise _bad("printed a line that is not JSON (logs belong on stderr)", line) from None
+        if memoryview(message.body)[:1] != b"{":
+            raise _bad("printed a message whose body is not an object", line)
+        for field, name in (("src", message.src), ("dest", message.dest)):
+            if name not in self.inboxes:
+                problem_text = f"whose {field} {name!r} is none of the {self._names} or clients"
+                raise _bad(f"sent a message {problem_text}", line)
+        return message
+
+    def send(self, sender: str, message: Message) -> None:
+        """Put ``message`` on the link from ``sender`` to its ``dest``."""
+        now = due = self._loop.time()
+        source = CLIENTS if sender in self._clients else sender
+        target = CLIENTS if message.dest in self._clients else message.dest
+        if CLIENTS not in {source, target}:  # A slow client would hide anomalies.
+            due += self._network.draw_latency_s(self._rng)
+        gate = self._between.get((source, target))
+        message.id = self.number()
+        flight = _Flight(due, message.id, now, due, sender, message, gate)
+        if gate is not None:
+            gate.heard_at = now
+        for copy in (flight,) if gate is None else self._disturb(flight, gate):
+            heapq.heappush(self._flights, copy)
+        self._set_timer()
+
+    def close(self) -> None:
+        super().close()
+        self._flights.clear()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _disturb(self, flight: _Flight, gate: Gate) -> Sequence[_Flight]:
+        """Return what the conditions of its link leave of ``flight``."""
+        if gate.is_plain and not gate.calls:
+            return (flight,)
+        fate = fate_of_request(gate.calls, "", gate.draw)
+        if gate.cut or fate.lost:
+            gate.counts.dropped += 1
+            return ()
+        hold_s = gate.hold_s(len(flight.message.body), flight.departed)
+        gate.counts.slowed += hold_s > 0
+        gate.counts.straggled += fate.late_ns > 0
+        gate.counts.repeated += fate.copies > 1
+        return (flight._replace(due=flight.due + hold_s + fate.late_ns / 1e9),) * fate.copies
+
+    def _set_timer(self) -> None:
+        if self._flights and (self._timer is None or self._flights[0].due < self._timer.when()):
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = self._loop.call_at(self._flights[0].due, self._deliver_due)
+
+    def _deliver_due(self) -> None:
+        now = self._loop.time()
+        while self._flights and self._flights[0].due <= now:
+            flight = heapq.heappop(self._flights)
+            if flight.gate is not None and flight.gate.cut:
+                flight.gate.counts.dropped += 1
+            else:
+                self.inboxes[flight.message.dest](flight.message)
+        self._timer = None
+        self._set_timer()
+
+    def _serve(self, service: Service, message: Message) -> bool:
+        request: dict[str, Any] = {}
+        try:
+            request = message.fields
+            answer = service(message.src, request)
+        except KeyError as field:
+            answer = error(MALFORMED, f"the request lacks the field {field}")
+        except (TypeError, ValueError) as problem:
+            answer = error(MALFORMED, str(problem))
+        answer["in_reply_to"] = request.get("msg_id")
+        self.send(message.dest, message_of(message.dest, message.src, answer))
+        return True
+
+    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
+        for gate in gates:
+            gate.impose(condition)
+
+    def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
+        for gate in gates:
+            gate.lift(condition)
+        mended = {gate for gate in gates if gate.is_plain and not gate.calls}
+        self._flights = sorted(
+            flight._replace(due=flight.undisturbed) if flight.gate in mended else flight
+            for flight in self._flights
+        )
+        self._set_timer()
+
+    def _reset(self, gates: Sequence[Gate]) -> int:
+        del gates
+        return 0  # There are no connections.
+
+
+def _bad(problem: str, line: bytes) -> BadMessage:
+    return BadMessage(f"{problem}: {quote(line)}")
+
+
+def quote(text: bytes) -> str:
+    """Return the beginning of what a node has printed, for an error message."""
+    shown = text[:_QUOTED_MAX].decode(errors="replace").strip() or "an empty line"
+    return shown + " ..." * (len(text) > _QUOTED_MAX)

@@ -1,0 +1,67 @@
+"""The ``Network`` of nodes that speak Maelstrom's protocol: a router, and a station for each."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from typing import Any, Final
+
+from hearsay.nemesis.proxy.connection import Address
+from hearsay.system_under_test.conditions import (
+    Condition,
+    Crowded,
+    HalfOpen,
+    Refusing,
+    RpcFault,
+    SlowClose,
+)
+from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.systems.interface.node import Node
+from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.maelstrom.router import Router
+from hearsay.systems.maelstrom.station import Station
+
+NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault)
+NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
+
+
+class Stations:
+    """A ``Network`` in which the stdin and stdout of every node lead to one router."""
+
+    def __init__(
+        self, network: MaelstromNetwork, nodes: Sequence[str], workload: str, rng: random.Random
+    ) -> None:
+        self._addresses: dict[str, Address] = {}
+        self.by_node: Final[dict[str, Station]] = {}
+        topology = {"type": "topology", "topology": network.neighbours(nodes)}
+        with ExitStack() as opened:
+            self.links = opened.enter_context(closing(Router(nodes, network, rng)))
+            for node in nodes:
+                port = opened.enter_context(closing(ReservedPort()))
+                self._addresses[node] = address = LOOPBACK, int(port.address.rpartition(":")[2])
+                init: dict[str, Any] = {"type": "init", "node_id": node, "node_ids": nodes}
+                greetings = (init, topology) if workload == "broadcast" else (init,)
+                station = Station(self.links, node, address, greetings, len(nodes))
+                self.by_node[node] = opened.enter_context(closing(station))
+            self._opened = opened.pop_all()
+
+    def cannot_suffer(self, condition: Condition) -> str | None:
+        return f"the system {NO_CONNECTIONS}" if isinstance(condition, NEED_CONNECTIONS) else None
+
+    def host(self, name: str) -> None:
+        del name
+
+    def listener(self, node: str, service: str) -> Address:
+        del service
+        return self._addresses[node]
+
+    def address(self, source: str | None, target: str, service: str) -> Address:
+        del source
+        return self.listener(target, service)
+
+    def plug_in(self, node: Node) -> None:
+        del node
+
+    def close(self) -> None:
+        self._opened.close()
