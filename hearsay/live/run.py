@@ -203,6 +203,7 @@ def _system(
         faults=[step.fault for step in schedule.steps],
         client_processes=options.client_processes,
         concurrency=options.concurrency,
+        messages=run.messages,
     )
 
 

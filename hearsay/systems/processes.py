@@ -47,7 +47,6 @@ from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.logs import LogFollower
 from hearsay.systems.maelstrom.network import MaelstromNetwork
-from hearsay.systems.maelstrom.station import Station
 from hearsay.systems.maelstrom.stations import Stations
 from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies
@@ -92,6 +91,7 @@ class SystemRunner(Linked, Machines, Operator):
         faults: Collection[Fault] = (),
         client_processes: int = 1,
         concurrency: int = 1,
+        messages: Path = Path(os.devnull),
     ) -> None:
         """Make the network, without starting anything.
 
@@ -106,6 +106,7 @@ class SystemRunner(Linked, Machines, Operator):
             faults: Those that may be injected. Some need means that are set up before nodes start.
             client_processes: If it is above 1, the clients run in so many child processes.
             concurrency: The number of clients, which these share.
+            messages: The file for the record of all messages, if they pass a router.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -121,14 +122,17 @@ class SystemRunner(Linked, Machines, Operator):
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        self._stations: Mapping[str, Station] = {}
-        if isinstance(system.messages, MaelstromNetwork):
-            self._network = stations = Stations(system.messages, self.nodes, workload, rng)
-            self._stations = stations.by_node
-        elif system.network == "hosts":
-            self._network = Hosts(self.nodes, system.ports, rng)
+        clock = clock or RunClock()
+        if isinstance(routed := system.messages, MaelstromNetwork):
+            self._network = Stations(
+                routed, self.nodes, workload, rng, clock=clock, record=messages
+            )
         else:
-            self._network = Proxies(system, self.nodes, rng, self._first_processes)
+            self._network = (
+                Hosts(self.nodes, system.ports, rng)
+                if system.network == "hosts"
+                else Proxies(system, self.nodes, rng, self._first_processes)
+            )
         self.guarded = GuardedSystem(system, *map(self._network.host, (HARNESS, CLIENTS)))
         self._elsewhere = (
             ClientProcesses(self.guarded, client_processes, concurrency)
@@ -145,7 +149,7 @@ class SystemRunner(Linked, Machines, Operator):
         self._clocks = {}
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self.logs: Final = LogFollower(logs)
-        self.polling: Final = Polling(self.guarded, (clock or RunClock()).now)
+        self.polling: Final = Polling(self.guarded, clock.now)
         self.events: Final = EventWatch(
             directory, self.logs, self.leader, lambda name: name in self.nodes and self._runs(name)
         )
@@ -667,6 +671,7 @@ class SystemRunner(Linked, Machines, Operator):
             environment = self._prepare_clock(node, command)
             process = process_of(node, environment, self._died, self._supervise(node))
             supply, own = self._supplies.get(name), self._network.host(name)
+            station = self._network.by_node[name] if isinstance(self._network, Stations) else None
             self._members[name] = Member(
                 self.guarded,
                 node,
@@ -674,7 +679,7 @@ class SystemRunner(Linked, Machines, Operator):
                 command,
                 supply,
                 host=own,
-                station=self._stations.get(name),
+                station=station,
             )
             process.on_start = partial(self.events.started, name)
         else:

@@ -159,7 +159,7 @@ class ChildProcess:
         self._asked_to_end = may
 
     def reject(self, offence: str) -> None:
-        """Kill the process as if it had crashed; ``offence`` goes on from its name, and says why."""
+        """Kill the process as if it had crashed; ``offence`` says why, after its name."""
         self._offence = offence
         if self.running:
             with suppress(ProcessLookupError):

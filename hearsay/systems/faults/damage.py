@@ -12,7 +12,7 @@ from typing import Final, assert_never
 
 from hearsay.system_under_test.control import Corruption, Evidence
 from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.child import Death, describe
+from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.faults.named_files import NamedFiles
 from hearsay.wall_clock import deadline_after, pause
@@ -150,7 +150,7 @@ class Damaged:
         if not is_mended:
             self._absent.add(node)
         outcome = "the damage was undone" if is_mended else "it stays down"
-        why = _short(describe(death.status), *death.last_log_lines)
+        why = _short(death.cause, *death.last_log_lines)
         self._tell(node, f"{node} exited with damaged files, so {outcome}: {why}")
         return is_mended
 
@@ -191,7 +191,7 @@ class Damaged:
         """
         if death.name not in self._refusals:
             return False
-        self._refusals[death.name] = _short(describe(death.status), *death.last_log_lines)
+        self._refusals[death.name] = _short(death.cause, *death.last_log_lines)
         return True
 
 

@@ -12,12 +12,14 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
+from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.layer import LinkLayer
 from hearsay.system_under_test.conditions import Condition, fate_of_request
 from hearsay.system_under_test.control import CLIENTS
 from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.services import MALFORMED, Service, all_services, error
+from hearsay.wall_clock import RunClock
 
 
 class Message(msgspec.Struct, gc=False):
@@ -44,17 +46,25 @@ class BadMessage(Exception):
 Inbox: TypeAlias = Callable[[Message], bool]
 """Takes a message for its receiver; returns ``False`` if it is lost instead."""
 
+
+class _Typed(msgspec.Struct, gc=False):
+    type: str = ""
+
+
 _DECODER: Final = msgspec.json.Decoder(Message)
+_TYPE_DECODER: Final = msgspec.json.Decoder(_Typed)
 _QUOTED_MAX: Final = 200
 
 
 class _Flight(NamedTuple):
-    """A message under way.  Without faults it would be due at ``undisturbed``; all are seconds."""
+    """A message under way.  It is ``due`` at that time of the event loop, or ``undisturbed`` if
+    the faults of its link end; ``departed`` is on the run's clock."""
 
     due: float
     number: int
-    departed: float
+    is_repetition: bool
     undisturbed: float
+    departed: int
     sender: str
     message: Message
     gate: Gate | None
@@ -68,12 +78,21 @@ class Router(LinkLayer):
     itself, or that is from or to a service.
     """
 
-    def __init__(self, nodes: Sequence[str], network: MaelstromNetwork, rng: random.Random) -> None:
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        network: MaelstromNetwork,
+        rng: random.Random,
+        clock: RunClock,
+        record: MessageWriter,
+    ) -> None:
         """Make the links and services; each of ``nodes`` must then be put into ``inboxes``."""
         super().__init__((*nodes, CLIENTS), rng)
         self._loop = asyncio.get_running_loop()
         self._network = network
         self._rng = rng
+        self._clock = clock
+        self._record = record
         services = all_services(random.Random(rng.random()))
         self._names = f"nodes ({nodes[0]} to {nodes[-1]}), services ({', '.join(services)})"
         self.inboxes: Final[dict[str, Inbox]] = {
@@ -81,8 +100,7 @@ class Router(LinkLayer):
         }
         self._clients: set[str] = set()
         self._between = {(link.source, link.target): gate for link, gate in self._gates.items()}
-        self.number: Final = count().__next__
-        """Returns the ``id`` of the next message."""
+        self._numbers = count()
         self._flights: list[_Flight] = []
         self._timer: asyncio.TimerHandle | None = None
 
@@ -122,33 +140,41 @@ class Router(LinkLayer):
         if CLIENTS not in {source, target}:  # A slow client would hide anomalies.
             due += self._network.draw_latency_s(self._rng)
         gate = self._between.get((source, target))
-        message.id = self.number()
-        flight = _Flight(due, message.id, now, due, sender, message, gate)
+        message.id = next(self._numbers)
+        flight = _Flight(due, message.id, False, due, self._clock.now(), sender, message, gate)
         if gate is not None:
             gate.heard_at = now
-        for copy in (flight,) if gate is None else self._disturb(flight, gate):
+        for copy in (flight,) if gate is None else self._disturb(flight, gate, now):
             heapq.heappush(self._flights, copy)
         self._set_timer()
 
+    def register(self, sender: str, message: Message) -> None:
+        """Number and record a message that its caller delivers at once, past all links."""
+        message.id = next(self._numbers)
+        self._write(sender, message, self._clock.now(), has_arrived=True)
+
     def close(self) -> None:
         super().close()
-        self._flights.clear()
+        while self._flights:
+            self._land(self._flights.pop(), has_arrived=False)
         if self._timer is not None:
             self._timer.cancel()
 
-    def _disturb(self, flight: _Flight, gate: Gate) -> Sequence[_Flight]:
+    def _disturb(self, flight: _Flight, gate: Gate, now: float) -> Sequence[_Flight]:
         """Return what the conditions of its link leave of ``flight``."""
         if gate.is_plain and not gate.calls:
             return (flight,)
         fate = fate_of_request(gate.calls, "", gate.draw)
         if gate.cut or fate.lost:
             gate.counts.dropped += 1
+            self._land(flight, has_arrived=False)
             return ()
-        hold_s = gate.hold_s(len(flight.message.body), flight.departed)
+        hold_s = gate.hold_s(len(flight.message.body), now)
         gate.counts.slowed += hold_s > 0
         gate.counts.straggled += fate.late_ns > 0
         gate.counts.repeated += fate.copies > 1
-        return (flight._replace(due=flight.due + hold_s + fate.late_ns / 1e9),) * fate.copies
+        due = flight.due + hold_s + fate.late_ns / 1e9
+        return [flight._replace(due=due, is_repetition=copy > 0) for copy in range(fate.copies)]
 
     def _set_timer(self) -> None:
         if self._flights and (self._timer is None or self._flights[0].due < self._timer.when()):
@@ -162,10 +188,29 @@ class Router(LinkLayer):
             flight = heapq.heappop(self._flights)
             if flight.gate is not None and flight.gate.cut:
                 flight.gate.counts.dropped += 1
+                self._land(flight, has_arrived=False)
             else:
-                self.inboxes[flight.message.dest](flight.message)
+                self._land(flight, has_arrived=self.inboxes[flight.message.dest](flight.message))
         self._timer = None
         self._set_timer()
+
+    def _land(self, flight: _Flight, *, has_arrived: bool) -> None:
+        if not flight.is_repetition:  # The record counts what was sent.
+            self._write(flight.sender, flight.message, flight.departed, has_arrived=has_arrived)
+
+    def _write(self, sender: str, message: Message, departed: int, *, has_arrived: bool) -> None:
+        try:
+            kind = _TYPE_DECODER.decode(message.body).type
+        except msgspec.DecodeError:  # Between nodes, any body will do.
+            kind = ""
+        self._record.write(
+            departed=departed,
+            arrived=self._clock.now() if has_arrived else None,
+            source=sender,
+            target=message.dest,
+            kind=kind,
+            body=bytes(message.body),
+        )
 
     def _serve(self, service: Service, message: Message) -> bool:
         request: dict[str, Any] = {}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import random
-from collections import deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Mapping, MutableMapping
 from itertools import count
 from typing import Any, Final, TypeAlias
@@ -15,6 +15,7 @@ from typing import Any, Final, TypeAlias
 Body: TypeAlias = Mapping[str, Any]
 Service: TypeAlias = Callable[[str, Body], dict[str, Any]]
 """Takes the name of a client and the body of its request; returns the body of the answer."""
+_Stamped: TypeAlias = tuple[float, Any]
 
 NOT_SUPPORTED: Final = 10
 MALFORMED: Final = 12
@@ -25,8 +26,10 @@ REPLICAS: Final = 5
 """The number of replicas of ``lww-kv``."""
 CLOCKS_APART: Final = 5
 """The largest clock skew between replicas of ``lww-kv``, in ticks; a clock ticks once per write."""
-STATES_MAX: Final = 32
-"""The number of recent versions that ``seq-kv`` keeps for stale reads."""
+VERSIONS_MAX: Final = 32
+"""The number of a key's recent values that ``seq-kv`` keeps for stale answers."""
+STALE_ANSWERS_MAX: Final = 3
+"""After so many stale answers about a key, ``seq-kv`` shows what was the latest at the first."""
 
 
 def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
@@ -72,27 +75,39 @@ class LinearizableStore:
 
 
 class SequentialStore:
-    """The service ``seq-kv``: reads may see the past, but no client goes back in time.
+    """The service ``seq-kv``: a client stays in the past until it changes something.
 
-    A write applies to the latest state, and its client never sees an older state afterwards.
+    A request that changes nothing in the state that its client last saw is answered from there: a
+    read, a failing compare-and-set, a write of the same value.  Any other applies to the latest
+    state.  A client that keeps asking for a key catches up, too, so that polling works.
     """
 
-    def __init__(self, rng: random.Random) -> None:
-        self._rng = rng
-        self._states: deque[dict[str, Any]] = deque([{}], maxlen=STATES_MAX)
-        self._latest = 0
-        self._seen: dict[str, int] = {}
+    def __init__(self) -> None:
+        self._versions: defaultdict[str, deque[tuple[int, dict[str, Any]]]] = defaultdict(
+            lambda: deque([(0, {})], maxlen=VERSIONS_MAX)
+        )
+        """For each key, the times of its last changes, each with a store of only that key."""
+        self._now = 0
+        self._seen: Counter[str] = Counter()
+        self._waits: dict[tuple[str, str], tuple[int, int]] = {}
+        """For a client and a key: the time of the first stale answer, and how many there were."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
-        if body["type"] != "read":
-            self._states.append(dict(self._states[-1]))
-            self._latest += 1
-            self._seen[client] = self._latest
-            return execute(self._states[-1], body)
-        behind_max = min(self._latest - self._seen.get(client, 0), len(self._states) - 1)
-        behind = self._rng.randint(0, behind_max)
-        self._seen[client] = self._latest - behind
-        return execute(self._states[-1 - behind], body)
+        key = key_of(body)
+        versions = self._versions[key]
+        since, stale = self._waits.pop((client, key), (0, 0))
+        seen = max(self._seen[client], versions[0][0], since if stale == STALE_ANSWERS_MAX else 0)
+        past = next(values for at, values in reversed(versions) if at <= seen)
+        answer = execute(values := dict(past), body)
+        if values != past:
+            answer = execute(values := dict(versions[-1][1]), body)
+            seen = self._now = self._now + 1
+            if values != versions[-1][1]:
+                versions.append((seen, values))
+        elif seen < versions[-1][0]:
+            self._waits[client, key] = (since, stale + 1) if seen < since else (self._now, 1)
+        self._seen[client] = seen
+        return answer
 
 
 class LastWriteWins:
@@ -104,7 +119,9 @@ class LastWriteWins:
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self._now = count(1)
-        self._replicas: list[dict[str, tuple[int, Any]]] = [{} for _ in range(REPLICAS)]
+        self._replicas: list[dict[str, _Stamped]] = [{} for _ in range(REPLICAS)]
+        self._spreading: set[str] = set()
+        """The keys on which the replicas differ."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         del client
@@ -113,16 +130,19 @@ class LastWriteWins:
         values = {key: replica[key][1]} if key in replica else {}
         answer = execute(values, body)
         if answer["type"] in {"write_ok", "cas_ok"}:
-            stamp = next(self._now) + self._rng.randint(0, CLOCKS_APART)
-            _keep_latest(replica, {key: (stamp, values[key])})
-        _keep_latest(target, source)
+            # The last term breaks ties, or the replicas might never agree.
+            stamp = next(self._now) + self._rng.randint(0, CLOCKS_APART) + self._rng.random()
+            self._keep_latest(replica, key, (stamp, values[key]))
+        for spread in self._spreading & source.keys():
+            self._keep_latest(target, spread, source[spread])
         return answer
 
-
-def _keep_latest(held: dict[str, tuple[int, Any]], heard: Mapping[str, tuple[int, Any]]) -> None:
-    for key, (stamp, value) in heard.items():
-        if key not in held or stamp > held[key][0]:
-            held[key] = stamp, value
+    def _keep_latest(self, replica: dict[str, _Stamped], key: str, heard: _Stamped) -> None:
+        if key not in replica or heard[0] > replica[key][0]:
+            replica[key] = heard
+            self._spreading.add(key)
+            if all(other.get(key) is heard for other in self._replicas):
+                self._spreading.remove(key)
 
 
 class TimestampOracle:
@@ -132,7 +152,9 @@ class TimestampOracle:
         self._numbers = count()
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
-        del client, body
+        del client
+        if body["type"] != "ts":
+            return error(NOT_SUPPORTED, f"unsupported request type {body['type']!r}")
         return {"type": "ts_ok", "ts": next(self._numbers)}
 
 
@@ -140,7 +162,7 @@ def all_services(rng: random.Random) -> dict[str, Service]:
     """Return new services, by their names."""
     return {
         "lin-kv": LinearizableStore().answer,
-        "seq-kv": SequentialStore(rng).answer,
+        "seq-kv": SequentialStore().answer,
         "lww-kv": LastWriteWins(rng).answer,
         "lin-tso": TimestampOracle().answer,
     }

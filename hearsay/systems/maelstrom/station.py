@@ -92,6 +92,7 @@ class Station:
         try:
             message = self._router.parse(line)
             if message.dest == self._greeter:
+                self._router.register(self._name, message)
                 self._take_answer(message)
             else:
                 self._router.send(self._name, message)
@@ -114,7 +115,7 @@ class Station:
         greeting = message_of(
             self._greeter, self._name, {**self._greetings[self._answered], "msg_id": number}
         )
-        greeting.id = self._router.number()
+        self._router.register(self._greeter, greeting)
         self._write(greeting)
 
     def _take_answer(self, message: Message) -> None:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
+from pathlib import Path
 from typing import Any, Final
 
+from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.nemesis.proxy.connection import Address
 from hearsay.system_under_test.conditions import (
     Condition,
@@ -21,6 +23,7 @@ from hearsay.systems.interface.node import Node
 from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.router import Router
 from hearsay.systems.maelstrom.station import Station
+from hearsay.wall_clock import RunClock
 
 NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault)
 NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
@@ -30,13 +33,22 @@ class Stations:
     """A ``Network`` in which the stdin and stdout of every node lead to one router."""
 
     def __init__(
-        self, network: MaelstromNetwork, nodes: Sequence[str], workload: str, rng: random.Random
+        self,
+        network: MaelstromNetwork,
+        nodes: Sequence[str],
+        workload: str,
+        rng: random.Random,
+        *,
+        clock: RunClock,
+        record: Path,
     ) -> None:
+        """Reserve the clients' ports, and create the file ``record`` for all messages."""
         self._addresses: dict[str, Address] = {}
         self.by_node: Final[dict[str, Station]] = {}
         topology = {"type": "topology", "topology": network.neighbours(nodes)}
         with ExitStack() as opened:
-            self.links = opened.enter_context(closing(Router(nodes, network, rng)))
+            writer = opened.enter_context(MessageWriter(record))
+            self.links = opened.enter_context(closing(Router(nodes, network, rng, clock, writer)))
             for node in nodes:
                 port = opened.enter_context(closing(ReservedPort()))
                 self._addresses[node] = address = LOOPBACK, int(port.address.rpartition(":")[2])

@@ -34,7 +34,7 @@ def program(name: str, *flags: str) -> str:
 
 
 def running(command: str) -> System:
-    return with_settings(load_system("maelstrom"), {"bin": command})
+    return with_settings(load_system("maelstrom"), {"bin": command, "topology": "total"})
 
 
 def cluster(
@@ -103,7 +103,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("does", "said"),
     [
-        ("print('hello', flush=True); input()", "is not a Maelstrom message: hello"),
+        ("print('hello', flush=True); input()", "is not JSON .*: hello"),
         ("import sys; sys.exit('no quorum today')", "no quorum today"),
     ],
 )
