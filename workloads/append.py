@@ -12,8 +12,10 @@ log, since every read here is part of a transaction.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.call import Append, Micro, Read, Txn
 from hearsay.histories.formats.codecs.transactions import LISTS
@@ -25,9 +27,12 @@ class ListAppend(TxnWorkload):
     """Transactions of reads and appends."""
 
     name = "append"
-    checkers = (TransactionChecker("append"),)
     answers = {Txn: {Read: ELEMENTS, Append: None}}
     codec = LISTS
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (TransactionChecker("append"), *self.own_checkers)
 
     @property
     def spoilt_percent(self) -> int:

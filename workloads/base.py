@@ -25,10 +25,10 @@ from hearsay.workloads.generators.base import (
     once,
 )
 from hearsay.workloads.generators.combinators import UntilOk
+from hearsay.workloads.generators.final_reads import TRIES_MAX
 from hearsay.workloads.shapes import Answers
 
 FINAL_CALLS_MAX: Final = 10_000
-FINAL_TRIES_MAX: Final = 3
 
 
 class Workload:
@@ -74,6 +74,8 @@ class Workload:
             2.  The answers to calls that are not listed may have any shape.
         first_read: A call that changes nothing.  A live run repeats it until it is answered, and
             only then begins, so that the client is seen to answer for an empty system.
+        quiet_s: If not 0, the final calls wait for this many seconds without calls or faults, and
+            every node must answer one of them.
         acknowledged_min: A run is inconclusive if fewer calls were answered.
         observed_min: A run is inconclusive if fewer answers showed something.
         concurrency_min: A run is inconclusive if never that many calls were in flight at once.
@@ -95,16 +97,22 @@ class Workload:
         @property
         def observed_min(self) -> int: ...
 
+        @property
+        def concurrency_min(self) -> int: ...
+
+        @property
+        def quiet_s(self) -> float: ...
+
     else:
         model = None
         checkers = ()
         answers = MappingProxyType({})
-        observed_min = 1
+        observed_min = concurrency_min = 1
+        quiet_s = 0.0
 
     name: str = "workload"
     first_read: Call | None = None
     acknowledged_min: int = 1
-    concurrency_min: int = 1
     measures: Mapping[str, str] = MappingProxyType({})
 
     def __init_subclass__(cls) -> None:
@@ -151,5 +159,5 @@ class Workload:
         """Return a generator in the place of ``final_calls``, given the run's calls so far."""
         del calls
         last = islice(self.final_calls(), FINAL_CALLS_MAX)
-        tries = (UntilOk(Limit(FINAL_TRIES_MAX, Repeat(once(call)))) for call in last)
+        tries = (UntilOk(Limit(TRIES_MAX, Repeat(once(call)))) for call in last)
         return EachWorker(Phases(tuple(tries)))

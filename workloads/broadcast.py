@@ -7,24 +7,27 @@ from every node.
 
 Finds: elements that are missing for good although they were acknowledged or seen, elements that
 nobody added, and duplicates.
-Misses: how late an element appears (set-full requires it to appear immediately), and the order of
-messages.
+Misses: the order of messages.  How late an element appears is measured, and judged only if you set
+a limit (set-full requires it to appear immediately).
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
+from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
+from hearsay.checker.figures import Figure
 from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codecs.containers import Sets
+from hearsay.histories.history import History
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import Duplicates, keys_of
+from hearsay.workloads.generators.final_reads import read_all, read_once
+from hearsay.workloads.keyed import QUIET, Duplicates, keys_of
 from hearsay.workloads.options import option
 from hearsay.workloads.sets_full import SetFull
 from hearsay.workloads.shapes import ELEMENTS
@@ -36,17 +39,27 @@ class Broadcast(Workload):
     name = "broadcast"
     answers = {Read: ELEMENTS, Add: None}
     codec = Sets()
-    acknowledged_min, observed_min, concurrency_min = 50, 10, 2
+    acknowledged_min, observed_min = 20, 10
+    measures = MEASURES
 
     reads_percent: int = option(40, "percentage of reads", most=100)
     calls_per_set: int = option(400, "number of calls on a set before a new set is used", least=1)
     duplicates: Duplicates = option(
         Duplicates.FORBIDDEN, "checker's rule for messages that one read lists more than once"
     )
+    quiet_ms: int = option(0, QUIET)
+
+    @property
+    def quiet_s(self) -> float:
+        return self.quiet_ms / 1000
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (SetFullChecker(may_repeat=self.duplicates is Duplicates.ALLOWED),)
+        may_repeat = self.duplicates is Duplicates.ALLOWED
+        return (SetFullChecker(may_repeat=may_repeat, was_quiet=self.quiet_ms > 0),)
+
+    def figures(self, history: History) -> Iterable[Figure]:
+        return stable_latencies(history)
 
     def generator(self, rng: random.Random) -> Generator:
         one_set = SetFull()
@@ -55,7 +68,8 @@ class Broadcast(Workload):
         return one_set.generator(rng)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(map(Read, keys_of(calls)), may_lag=True)
+        reads = map(Read, keys_of(calls))
+        return read_once(reads) if self.quiet_ms else read_all(reads, may_lag=True)
 
 
 WORKLOAD: Final = Broadcast()

@@ -27,19 +27,24 @@ class CasRegisterWorkload(Register):
 
     reads_percent, writes_percent, ops_per_key = 25, 30, 60
     values: int = option(5, "number of different values that are written", least=1, most=1000)
+    value_min: int = option(1, "smallest value that is written")
+    expects_absent: bool = option(
+        default=True, meaning="whether a compare-and-set may expect that its key is absent"
+    )
     value_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of the written values"
     )
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
         rest = number // 100
-        value = 1 + pick(self.value_distribution, self.values, rest)
+        value = self.value_min + pick(self.value_distribution, self.values, rest)
         match super().call(key, process, number):
             case Write(key=name):
                 return Write(name, value)
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.
-                guess, wild = 1 + rest // self.values % self.values, rest // self.values**2 % 2
+                guess = self.value_min + rest // self.values % self.values
+                wild = rest // self.values**2 % 2 or (seen is None and not self.expects_absent)
                 return CompareAndSet(name, guess if wild else seen, value)
             case call:
                 return call

@@ -9,6 +9,7 @@ from types import MappingProxyType, ModuleType
 from typing import Final, cast
 
 from hearsay.checker.base import Checker
+from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import checkers_for
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
@@ -166,6 +167,7 @@ def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
     model = MODELS[chosen.model](None) if isinstance(chosen.model, str) else chosen.model
     judges: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
     judges += checkers_for(chosen.checkers, beside=judges)
+    judges += [FinalAnswersChecker()] if chosen.quiet_s else []
     enough = VacuityChecker(
         acknowledged_min=chosen.acknowledged_min,
         observed_min=chosen.observed_min,

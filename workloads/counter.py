@@ -41,6 +41,7 @@ class CounterWorkload(ConvergentWorkload):
 
     ops_per_key = 100
     decrements_percent: int = option(0, "percentage of increments that are negative", most=100)
+    increment_min: int = option(1, "smallest of the five amounts that are not negative")
 
     @property
     def model(self) -> Model[Any] | None:
@@ -52,8 +53,8 @@ class CounterWorkload(ConvergentWorkload):
 
     def update(self, key: Key, number: int) -> Call:
         is_negative = number // 100 % 100 < self.decrements_percent
-        by = 1 + number % 5
-        return Increment(key.name, -by if is_negative else by)
+        step = number % 5
+        return Increment(key.name, -1 - step if is_negative else self.increment_min + step)
 
 
 WORKLOAD: Final = CounterWorkload()

@@ -11,8 +11,9 @@ Misses: everything about what the system stores; for that, use --workload regist
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, Literal
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codecs.echoes import Echoes
@@ -20,6 +21,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
 
@@ -27,17 +29,30 @@ class Echo(KeyedWorkload):
     """Transactions that write a value and read it back."""
 
     name = "echo"
-    checkers = (EchoChecker(),)
     answers = {Txn: {Write: None, Read: VALUE}}
     codec = Echoes()
+    acknowledged_min, concurrency_min = 10, 1
+
+    payloads: Literal["numbers", "texts"] = option("numbers", "kind of values that are sent")
+    must_answer: bool = option(
+        default=False, meaning="whether every echo must be answered in a run without faults"
+    )
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (EchoChecker(must_answer=self.must_answer),)
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
         del process, number
-        return Txn(key.name, (Write(key.name, key.unique), Read(key.name)))
+        return self._echo(key.name, key.unique)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         del calls
-        return read_all([Txn("last", (Write("last", 1), Read("last")))])
+        return read_all([self._echo("last", 1)])
+
+    def _echo(self, key: str, number: int) -> Call:
+        payload = number if self.payloads == "numbers" else f"Please echo {number}"
+        return Txn(key, (Write(key, payload), Read(key)))
 
 
 WORKLOAD: Final = Echo()

@@ -36,8 +36,12 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
-from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.final_reads import read_all, read_once
 from hearsay.workloads.options import option
+
+QUIET: Final = (
+    "pause before each node is read once; with 0, they are read at once and until they agree"
+)
 
 
 class KeyDistribution(Enum):
@@ -67,7 +71,7 @@ class Duplicates(Enum):
 class KeyedWorkload(Workload):
     """A workload of single calls on independent objects, the keys k0, k1 ..."""
 
-    acknowledged_min, concurrency_min = 50, 2
+    acknowledged_min = 50
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
@@ -85,6 +89,10 @@ class KeyedWorkload(Workload):
     def observed_min(self) -> int:
         # A test for convergence may have no observations other than its final reads.
         return 1 if self.converges else 10
+
+    @property
+    def concurrency_min(self) -> int:
+        return 1 if self.converges else 2
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
         """Return the next call of a process on a key; ``number`` is random, in 0 .. 2**32 - 1."""
@@ -116,10 +124,18 @@ class ConvergentWorkload(MixedWorkload):
     """A workload that can be checked for linearizability or for eventual consistency."""
 
     consistency: Promise = option(Promise.LINEARIZABLE, "consistency that reads must have")
+    quiet_ms: int = option(0, QUIET)
 
     @property
     def converges(self) -> bool:
         return self.consistency is Promise.EVENTUAL
+
+    @property
+    def quiet_s(self) -> float:
+        return self.quiet_ms / 1000
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        return read_once(_reads_of(calls)) if self.quiet_ms else super().final_generator(calls)
 
 
 class Key(Struct, frozen=True):

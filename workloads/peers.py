@@ -32,13 +32,31 @@ class PeerTest:
 
 
 _EVENTUAL: Final = {"consistency": "eventual"}
-_ONE_COUNTER: Final[Mapping[str, Setting]] = {
+_ONE_OBJECT: Final[Mapping[str, Setting]] = {
     **_EVENTUAL,
     "keys-active": 1,
     "ops-per-key": 1_000_000,
-    "reads-percent": 0,
+    "concurrency-per-key-max": 1000,
+    "reads-percent": 50,
+    "quiet-ms": 10_000,
 }
-"""The settings for Maelstrom's counter tests: one counter, which is read only at the end."""
+"""Maelstrom's tests of convergence: one object, judged by final reads after a quiet period."""
+
+_PN_COUNTER: Final = {**_ONE_OBJECT, "increment-min": 0, "decrements-percent": 50}
+_G_COUNTER: Final = {**_ONE_OBJECT, "increment-min": 0, "reads-percent": 67}
+"""Maelstrom leaves out the decrements of pn-counter, so two calls in three are reads."""
+
+_LIN_KV: Final[Mapping[str, Setting]] = {
+    "reads-percent": 50,
+    "writes-percent": 33,
+    "value-min": 0,
+    "expects-absent": "no",
+}
+_TXN: Final[Mapping[str, Setting]] = {
+    "keys-active": 10,
+    "key-distribution": "zipf",
+    "writes-per-key": 16,
+}
 
 PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
     {
@@ -53,12 +71,12 @@ PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
         "rw-register": PeerTest("wr", {"history": "partial"}),
         "linearizable-register": PeerTest("cas-register"),
         # Maelstrom's
-        "lin-kv": PeerTest("cas-register"),
-        "g-set": PeerTest("set-full", _EVENTUAL),
-        "g-counter": PeerTest("counter", _ONE_COUNTER),
-        "pn-counter": PeerTest("counter", {**_ONE_COUNTER, "decrements-percent": 50}),
-        "txn-list-append": PeerTest("append"),
-        "txn-rw-register": PeerTest("wr"),
+        "lin-kv": PeerTest("cas-register", _LIN_KV),
+        "g-set": PeerTest("set-full", _ONE_OBJECT),
+        "g-counter": PeerTest("counter", _G_COUNTER),
+        "pn-counter": PeerTest("counter", _PN_COUNTER),
+        "txn-list-append": PeerTest("append", _TXN),
+        "txn-rw-register": PeerTest("wr", _TXN),
     }
 )
 """Maps the name of another tool's test to our equivalent workload and its options.

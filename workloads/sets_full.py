@@ -12,11 +12,14 @@ itself.  In return the check needs no search, whatever the concurrency.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
+from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
+from hearsay.checker.figures import Figure
+from hearsay.histories.history import History
 from hearsay.workloads.sets import SetWorkload
 
 
@@ -25,12 +28,22 @@ class SetFull(SetWorkload):
 
     name = "set-full"
     model = None
+    measures = MEASURES
 
     keys_active, ops_per_key, concurrency_per_key_max = 2, 400, 1000
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (SetFullChecker(linearizable=not self.converges, may_repeat=self.may_repeat),)
+        return (
+            SetFullChecker(
+                linearizable=not self.converges,
+                may_repeat=self.may_repeat,
+                was_quiet=self.quiet_ms > 0,
+            ),
+        )
+
+    def figures(self, history: History) -> Iterable[Figure]:
+        return stable_latencies(history)
 
 
 WORKLOAD: Final = SetFull()

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from hearsay.checker.base import Checker
+from hearsay.checker.by_workload.own_writes import OwnWritesChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
@@ -68,6 +70,14 @@ class TxnWorkload(Workload):
         "whole: the history has every write; partial: it lacks some, so reads may return unknown"
         " values (only in the workload wr)",
     )
+    checks_own_writes: bool = option(
+        default=False, meaning="whether a transaction must see its own writes at every level"
+    )
+
+    @property
+    def own_checkers(self) -> tuple[Checker, ...]:
+        """Return the checkers that judge beside that of the consistency model."""
+        return (OwnWritesChecker(),) if self.checks_own_writes else ()
 
     def write(self, key: str, value: int) -> Micro:
         """Return a step that writes ``value``, which is unique for ``key``."""

@@ -32,7 +32,8 @@ class WriteRead(TxnWorkload):
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (TransactionChecker("rw-register" if self.history is Extent.PARTIAL else "wr"),)
+        kind = "rw-register" if self.history is Extent.PARTIAL else "wr"
+        return (TransactionChecker(kind), *self.own_checkers)
 
     def write(self, key: str, value: int) -> Micro:
         return Write(key, value)

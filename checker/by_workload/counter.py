@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import Budget
@@ -27,7 +28,8 @@ class CounterChecker:
 
     The value that a call returns must include all changes that ended before the call began. It may
     include *open* changes: concurrent ones, and those of unknown outcome. If the history says
-    which reads are final, only those are checked, because earlier reads may be stale.
+    which reads are final, only those are checked in this way, because earlier reads may be stale.
+    In a run, an earlier read must still be the sum of some of the changes that had begun.
 
     Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
     O(open changes * distinct sums).
@@ -42,6 +44,8 @@ class CounterChecker:
         undecided: Op | None = None
         is_ending_known = has_ending(history)
         for key, part in history.by_key().items():
+            if history.last_reads_from:
+                found += _invented(key, part, self.initial, budget.states_max)
             for answer in _counted(part, tally, is_ending_known=is_ending_known):
                 tally.used += observes(answer.op.call, answer.op.outcome)
                 possible = answer.is_possible(self.initial, budget.states_max)
@@ -80,6 +84,32 @@ def _counted(part: History, tally: Tally, *, is_ending_known: bool) -> Iterable[
     return last
 
 
+def _invented(key: str, part: History, initial: int, sums_max: int) -> Iterator[Anomaly]:
+    """Yield an anomaly for each read before the final ones that no staleness explains."""
+    changes = deque(
+        (op.invoked, op.call.by)
+        for op in part.ops
+        if isinstance(op.call, Increment) and not isinstance(op.outcome, Failed)
+    )
+    early = (op for op in part.ops if type(op.call) is Read and op.invoked < part.last_reads_from)
+    sizes, least = Counter[int](), initial
+    for read in sorted(early, key=attrgetter("completed")):
+        if (value := _answered_value(read)) is None:
+            continue
+        while changes and changes[0][0] <= read.completed:
+            by = changes.popleft()[1]
+            sizes[abs(by)] += 1
+            least += min(by, 0)
+        if type(value) is not int or _is_sum_of_some(value - least, sizes, sums_max) is False:
+            yield anomaly(
+                "impossible-sum",
+                "Jepsen, counter",
+                (read,),
+                f"{describe_key(key)} was {describe_value(value)}, which is no sum of changes that"
+                f" had begun by then: {describe_op(read)}",
+            )
+
+
 @dataclass(slots=True)
 class _Answer:
     """A counter ``value`` that ``op`` returned, with the increments that it may include.
@@ -100,17 +130,16 @@ class _Answer:
         # Start with all negative changes included: leaving one out then adds its absolute value,
         # just as including a positive one does, and only positive sizes remain.
         rest = self.value - initial - self.certain - sum(by for by in self.open if by < 0)
-        return _is_sum_of_some(rest, [abs(by) for by in self.open], sums_max)
+        return _is_sum_of_some(rest, Counter(map(abs, self.open)), sums_max)
 
 
-def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
-    """Return whether a subset of ``sizes`` adds up to ``rest``; ``None`` if the search gives up.
+def _is_sum_of_some(rest: int, counts: Counter[int], sums_max: int) -> bool | None:
+    """Return whether some of the sizes in ``counts`` add up to ``rest``; ``None`` on giving up.
 
     It gives up when its set of reachable sums grows beyond ``sums_max``.
     """
-    if not 0 <= rest <= sum(sizes):
+    if not 0 <= rest <= sum(size * count for size, count in counts.items()):
         return False
-    counts = Counter(sizes)
     if rest < _BITS_MAX:
         sums = 1  # Bit n is set if some of the sizes add up to n.
         for size, count in counts.items():

@@ -7,21 +7,29 @@ from dataclasses import dataclass
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.verdict import Observations, Verdict, conclude
-from hearsay.histories.call import Ok, Read, Txn, Write
+from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, describe_value
+from hearsay.histories.op import FOREVER
 from hearsay.histories.values import same
 
 
 @dataclass(frozen=True, slots=True)
 class EchoChecker:
-    """Check that in each write-then-read transaction, the read returns the value just written."""
+    """Check that in each write-then-read transaction, the read returns the value just written.
 
+    Attributes:
+        must_answer: True if an echo may lack an answer only in a history with faults.
+    """
+
+    must_answer: bool = False
     name: str = "echo"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found = []
         answered = 0
+        # A run that was cut short has left calls unanswered by itself.
+        is_due = self.must_answer and not history.faults and history.last_reads_from != FOREVER
         for op in history.ops:
             match op.call, op.outcome:
                 case Txn(micro=(Write(value=sent), Read())), Ok(values=(got,)):
@@ -35,6 +43,9 @@ class EchoChecker:
                         found.append(
                             anomaly("wrong-echo", "Maelstrom, echo", ops, text, [describe_op(op)])
                         )
+                case _, Failed(reason=why) | Indeterminate(reason=why) if is_due:
+                    text = f"process {op.process} got no echo: {why}"
+                    found.append(anomaly("no-echo", "Maelstrom, echo", (op,), text))
                 case _:
                     pass
         return conclude(found, Observations(used=answered, what="echoes"))

@@ -21,6 +21,8 @@ from hearsay.histories.quantities import format_count
 from hearsay.histories.values import quick_identity
 
 _SOURCE: Final = "Jepsen, set-full"
+_NODES_MAX: Final = 5
+"""The most nodes that a headline names."""
 _TERMS: Final = Terms.alike(_SOURCE, "added", "unexpected-element")
 
 
@@ -71,10 +73,13 @@ class SetFullChecker:
         linearizable: True if stale elements are violations. If false, or if a worse violation is
             found, stale elements are only counted.
         may_repeat: True if a read may list an element more than once.
+        was_quiet: True if the final reads came after a pause for the nodes to converge. An element
+            that was seen is then lost as soon as one of them lacks it.
     """
 
     linearizable: bool = False
     may_repeat: bool = False
+    was_quiet: bool = False
     name: str = "set-full"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
@@ -82,7 +87,7 @@ class SetFullChecker:
         tally = Tally("elements read")
         lost: list[bool] = []
         stale: list[tuple[_Set, _Element, Op]] = []
-        for each in _sets(history, tally, all_reads=True):
+        for each in _sets(history, tally, all_reads=True, was_quiet=self.was_quiet):
             lost += each.losses()
             found += () if self.may_repeat else each.duplicates()
             for element in each.elements:
@@ -125,6 +130,7 @@ class _Set:
     elements: list[_Element]
     reads: list[Op]
     finals: list[Op]
+    was_quiet: bool
 
     def duplicates(self) -> Iterator[Anomaly]:
         for op in self.reads:
@@ -164,6 +170,12 @@ class _Set:
             end = "and no later read has it"
         value, key = describe_value(element.value), describe_key(self.key)
         headline = f"Lost element of {key}: {value} had been added, but went missing for good"
+        lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
+        if lacking and len(lacking) < len(self.finals):
+            lacking.sort(key=lambda node: (len(node), node))
+            more = f" and {len(lacking) - _NODES_MAX} more" if len(lacking) > _NODES_MAX else ""
+            headline += f" at {', '.join(lacking[:_NODES_MAX])}{more}"
+            end += f"; in the end it is missing at {', '.join(lacking)}"
         return self._missing("lost-element", element, read, end, headline)
 
     def stale(self, element: _Element, read: Op) -> Anomaly:
@@ -182,7 +194,8 @@ class _Set:
         for read in reversed(lacking):
             if any(precedes(add, read) for add in element.acknowledged):
                 return read
-            if len(lacking) == len(self.finals) and element.proof_for(read) is not None:
+            is_too_late = self.was_quiet or len(lacking) == len(self.finals)
+            if is_too_late and element.proof_for(read) is not None:
                 return read
         return None
 
@@ -202,7 +215,9 @@ class _Set:
         )
 
 
-def _sets(history: History, tally: Tally, *, all_reads: bool) -> Iterator[_Set]:
+def _sets(
+    history: History, tally: Tally, *, all_reads: bool, was_quiet: bool = False
+) -> Iterator[_Set]:
     """Yield each set, with all its reads or only the final ones; together they may fill memory."""
     is_ending_known = has_ending(history)
     for key, part in history.by_key().items():
@@ -213,7 +228,7 @@ def _sets(history: History, tally: Tally, *, all_reads: bool) -> Iterator[_Set]:
         for read in reads:
             for element in filter(None, map(elements.get, names_of(_members(read)))):
                 element.seen[read.index] = read
-        yield _Set(key, list(elements.values()), reads, finals)
+        yield _Set(key, list(elements.values()), reads, finals, was_quiet)
 
 
 def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:

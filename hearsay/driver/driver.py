@@ -20,6 +20,7 @@ Laws:
     again.  ``recovery_max`` limits the time from healing to that first success.  Final reads are
     started for at most ``final_max``, and may then finish or time out.  Settling takes at most
     ``settle_max``; if that was not enough before the final reads, it is not granted again.
+    With a ``quiet`` period, that much time passes without any call instead of a call succeeding.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
@@ -116,6 +117,7 @@ class Phase(Enum):
     HEALING = "healing"
     PROBING = "probing connectivity"
     RECOVERING = "waiting for a call to succeed"
+    QUIET = "quiet period"
     CATCHING_UP = "waiting for the nodes to catch up"
     FINAL = "final reads"
     SETTLING = "waiting for the nodes to agree"
@@ -371,12 +373,10 @@ class Driver:
             case _ if self._problem is not None:
                 self._enter(Phase.ENDING, FOREVER)
             case Phase.PROBING:
-                if over or self._step_done:
-                    self._enter(Phase.RECOVERING, self._phase_over)
-                    self._begin_final_generator()
-                elif self._now >= self._ask_at:
-                    self._ask_at = FOREVER
-                    self._effects.append(ProbeConnectivity())
+                self._run_probing(over)
+            case Phase.QUIET:
+                if over:
+                    self._await_settled(Phase.CATCHING_UP, self._options.settle_max)
             case Phase.RECOVERING:
                 if not (over or self._recovered):
                     self._try_one_call()
@@ -407,6 +407,17 @@ class Driver:
                 self._miss(fault, why)
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
             self._enter(Phase.DRAINING, FOREVER)
+
+    def _run_probing(self, over: bool) -> None:
+        if not (over or self._step_done):
+            if self._now >= self._ask_at:
+                self._ask_at = FOREVER
+                self._effects.append(ProbeConnectivity())
+        elif self._options.quiet:
+            self._enter(Phase.QUIET, Nanos(self._now + self._options.quiet))
+        else:
+            self._enter(Phase.RECOVERING, self._phase_over)
+            self._begin_final_generator()
 
     def _run_final(self, over: bool) -> None:
         options = self._options
@@ -555,7 +566,11 @@ class Driver:
         try:
             options = self._options
             context = Context(
-                self._now, tuple(self._free), options.concurrency, options.nodes_count
+                self._now,
+                tuple(self._free),
+                options.concurrency,
+                options.nodes_count,
+                self._first_node,
             )
             step, after = self._generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:

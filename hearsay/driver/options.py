@@ -22,6 +22,7 @@ class DriverOptions:
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
         recovery_max: Limit from the beginning of healing to the first successful call.
+        quiet: If not 0, the pause after healing that replaces the wait for a successful call.
         final_max: Limit for the final reads.
         settle_max: Limit for waiting until all nodes agree.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
@@ -32,6 +33,7 @@ class DriverOptions:
     time_limit: Nanos
     operation_timeout: Nanos
     recovery_max: Nanos = PATIENCE
+    quiet: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     final_max: Nanos = PATIENCE
     settle_max: Nanos = PATIENCE
     reconnect_ops: int = 0

@@ -185,6 +185,7 @@ def driver_of(
             nodes_count=options.nodes,
             time_limit=Nanos(int(options.time_s * 1e9)),
             operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
+            quiet=Nanos(round(workload.quiet_s * 1e9) if reads_at_end else 0),
             settle_max=settle_max,
             reconnect_ops=clients_of(options).reconnect_ops,
         ),

@@ -12,6 +12,7 @@ import msgspec
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
 from hearsay.checker.figures import Limit
+from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -355,11 +356,11 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
         chosen = catalogue.workload(chosen, settings)
     except BadOption as error:
         raise BadInput(f"--option: {error}") from error
-    # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
+    # Other histories are spared the checks that a run did enough.
     judges = [
         each
         for each in catalogue.all_checkers(chosen)
-        if is_run or not isinstance(each, VacuityChecker)
+        if is_run or not isinstance(each, VacuityChecker | FinalAnswersChecker)
     ]
     return CheckSpec(
         name=f"--workload {name}",

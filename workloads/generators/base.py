@@ -33,13 +33,15 @@ class Context(Struct, frozen=True):
     ``free`` lists the processes without a call in flight, longest idle first. There are
     ``concurrency`` clients, called *workers*. After an indeterminate outcome, a worker replaces its
     process with a new one. A process belongs to the worker ``process % concurrency``. Two workers
-    talk to the same node if their numbers are equal modulo ``nodes``.
+    talk to the same node if their numbers are equal modulo ``nodes``.  Worker 0 talks to the node
+    ``first_node``: if there are fewer workers than nodes, they move on during the final calls.
     """
 
     now: Nanos
     free: tuple[ProcessId, ...]
     concurrency: int
     nodes: int = 1
+    first_node: int = 0
 
 
 class Invoke(Struct, frozen=True):

@@ -10,13 +10,20 @@ from hearsay.histories.call import Call, Ok, Poll, Txn
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
+    Calls,
     Completion,
     Context,
+    EachWorker,
     Generator,
     Invoke,
+    Limit,
     Pending,
+    Phases,
+    Repeat,
     Step,
+    once,
 )
+from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
 from hearsay.workloads.generators.draws import Draws, draw
 
 LATEST: Final = 10
@@ -30,6 +37,9 @@ PAUSE: Final = Nanos(500_000_000)
 
 ROUNDS_MAX: Final = 20
 """The most rounds of reads. Lagging nodes thus get ten seconds to catch up, as in Maelstrom."""
+
+TRIES_MAX: Final = 3
+"""The most times that a single final call is made until it is answered."""
 
 Item = TypeVar("Item")
 
@@ -46,6 +56,15 @@ def read_all(reads: Iterable[Call], *, may_lag: bool = False) -> Generator:
     return _Round(sample_order(reads), is_repeated=may_lag)
 
 
+def read_once(reads: Iterable[Call]) -> Generator:
+    """Return a generator that gets one answer to each of ``reads`` from every node.
+
+    Reading again would let a stale node catch up, which is what a quiet period is to rule out.
+    """
+    tries = (UntilOk(Limit(TRIES_MAX, Delay(PAUSE, Repeat(once(read))))) for read in reads)
+    return _AtEachNode(Phases(tuple(tries)))
+
+
 def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
     """Return the items with all but the ``LATEST`` first ones shuffled.
 
@@ -58,6 +77,20 @@ def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
         other = at + number % (len(items) - at)
         items[at], items[other] = items[other], items[at]
     return tuple(items)
+
+
+@dataclass(frozen=True, slots=True)
+class _AtEachNode:
+    """Runs a copy of ``original`` on one worker of each node that has not had one yet."""
+
+    original: Generator
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        workers = min(context.concurrency, context.nodes - context.first_node)
+        return Reserve(((workers, EachWorker(self.original)),), Calls(())).next(context)
+
+    def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
+        return self
 
 
 @dataclass(frozen=True, slots=True)
