@@ -6,8 +6,6 @@ broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or txn-r
 
 import json
 import shlex
-from collections.abc import Sequence
-from contextlib import closing
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -28,6 +26,7 @@ from hearsay import (
     Outcome,
     Poll,
     Read,
+    RunOptions,
     Send,
     System,
     Txn,
@@ -35,7 +34,8 @@ from hearsay import (
 )
 
 SETS = ("broadcast", "set", "set-full")
-SET_SIZE_MAX = 1_000_000
+ONE_OBJECT = {"keys-active": 1, "ops-per-key": 1_000_000}
+"""The options that keep a workload to the one set or counter that nodes have."""
 
 Integer = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 REGISTER_STEPS = list[tuple[str, int, Integer | None]]
@@ -56,16 +56,15 @@ class Client(MaelstromClient):
                 return Ok((self.generate(),))
             case Increment(by=by):
                 self.ask("add", delta=by)
-            case Add(key=key, element=int(element)):
-                # The nodes have one set and the workload several, so encode the key in the element.
-                is_broadcast = self.workload == "broadcast"
-                kind, field = ("broadcast", "message") if is_broadcast else ("add", "element")
-                self.ask(kind, **{field: number(key) * SET_SIZE_MAX + element})
-            case Read(key=key) if self.workload in SETS:
-                parts = (divmod(message, SET_SIZE_MAX) for message in self.state())
-                return Ok((tuple(element for name, element in parts if name == number(key)),))
+            case Add(element=element) if self.workload == "broadcast":
+                self.ask("broadcast", message=element)
+            case Add(element=element):
+                self.ask("add", element=element)
+            case Read() if self.workload in SETS:
+                field = "messages" if self.workload == "broadcast" else "value"
+                return Ok((sorted(self.ask("read").field(field, list[Integer] | None) or ()),))
             case Read() if self.workload == "counter":
-                return Ok((self.state(),))
+                return Ok((self.ask("read").field("value", Integer),))
             case Read(key=key):
                 return Ok((self.read(key),))
             case Write(key=key, value=value):
@@ -109,11 +108,6 @@ class Client(MaelstromClient):
             answer.reject("a read must return a list or null")
         return reads
 
-    def state(self) -> Any:
-        """Read the node's whole state: the sorted elements of its set, or its counter's value."""
-        state = self.ask("read")["messages" if self.workload == "broadcast" else "value"]
-        return sorted(state) if isinstance(state, list) else state
-
     def read(self, key: str) -> Any:
         try:
             return self.ask("read", key=number(key)).field("value", Integer | None)
@@ -133,7 +127,9 @@ class Client(MaelstromClient):
 
 
 def number(key: str) -> int:
-    return int(key.removeprefix("k"))
+    """Return the integer that stands for a key: 7 for "k7", and 702 for its part "k7.2"."""
+    group, _, part = key.removeprefix("k").partition(".")
+    return int(group) * 100 + int(part, 36) if part else int(group)
 
 
 def encode_step(step: Any) -> tuple[str, int, Any]:
@@ -149,6 +145,13 @@ class Maelstrom(System):
         *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
     )
     default_workload, default_faults, default_timeout_ms = "lin-kv", (), 5_000
+    default_options = {
+        "echo": {"payloads": "texts", "must-answer": "yes"},
+        "broadcast": {"calls-per-set": 1_000_000, "reads-percent": 50, "quiet-ms": 10_000},
+        **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
+        "append": {"checks-own-writes": "yes"},
+        "wr": {"checks-own-writes": "yes"},
+    }
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""
     latency: int = 0  # In milliseconds.
@@ -161,6 +164,13 @@ class Maelstrom(System):
             latency_ms=self.latency, distribution=self.latency_dist, topology=self.topology
         )
 
+    def for_run(self, options: RunOptions) -> System:
+        for name, value in self.default_options.get(options.workload, {}).items():
+            is_fixed = name in (*ONE_OBJECT, "calls-per-set")
+            if is_fixed and options.workload_options.get(name, value) != value:
+                raise ValueError(f"nodes have only one set or counter; leave out --option {name}")
+        return self
+
     def command(self, node: Node) -> list[str]:
         del node
         if not self.bin:
@@ -170,16 +180,6 @@ class Maelstrom(System):
 
     def connect(self, node: Node) -> Client:
         return Client(node)
-
-    def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        if nodes[0].workload not in (*SETS, "counter"):
-            return None
-        states = {}
-        for node in nodes:
-            with closing(Client(node)) as client:
-                states[node.name] = client.state()
-        differ = [name for name in states if states[name] != states[nodes[0].name]]
-        return f"{nodes[0].name} and {differ[0]} hold different values" if differ else None
 
 
 system = Maelstrom()
