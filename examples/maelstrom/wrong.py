@@ -17,12 +17,9 @@ from txn_rw_register import Registers
 from unique_ids import UniqueIds
 
 
-class EchoesTheFirst(Echo):
-    first = None
-
+class EchoesInCapitals(Echo):
     def on_echo(self, request):
-        self.first = self.first or request
-        return super().on_echo(self.first)
+        return {"echo": str(request["echo"]).upper()}
 
 
 class OmitsItsName(UniqueIds):

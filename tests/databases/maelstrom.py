@@ -9,7 +9,7 @@ from typing import Final
 from tests.processes import ROOT
 
 MISTAKES: Final = (
-    ("1", "EchoesTheFirst", "echo"),
+    ("1", "EchoesInCapitals", "wrong-echo"),
     ("2", "OmitsItsName", "duplicate"),
     ("3a", "ForgetsMessages", "lost"),
     ("3b", "NeverRelays", "lost"),
