@@ -26,7 +26,6 @@ from hearsay import (
     Outcome,
     Poll,
     Read,
-    RunOptions,
     Send,
     System,
     Txn,
@@ -164,7 +163,7 @@ class Maelstrom(System):
             latency_ms=self.latency, distribution=self.latency_dist, topology=self.topology
         )
 
-    def for_run(self, options: RunOptions) -> System:
+    def for_run(self, options: Any) -> System:
         for name, value in self.default_options.get(options.workload, {}).items():
             is_fixed = name in (*ONE_OBJECT, "calls-per-set")
             if is_fixed and options.workload_options.get(name, value) != value:
