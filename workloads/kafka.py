@@ -107,6 +107,11 @@ class Kafka(LogsWorkload):
         "local: a consumer polls one log at a time and keeps its own place; committed: it polls"
         " several, commits its offsets, and resumes from committed ones",
     )
+    quiet_ms: int = option(0, "pause before the final polls, in which late messages may appear")
+
+    @property
+    def quiet_s(self) -> float:
+        return self.quiet_ms / 1000
 
     def generator(self, rng: random.Random) -> Generator:
         consumers = super().generator(rng)

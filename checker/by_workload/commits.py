@@ -86,6 +86,11 @@ class Commits:
         names = {Commit: "acknowledged commits", ListCommitted: "listed offsets"}
         return " or ".join(names[kind] for kind in names if kind in self._asked - self._answered)
 
+    @property
+    def listed(self) -> int:
+        """Return the number of committed offsets that nodes have listed."""
+        return sum(len(answers) for log in self._logs.values() for answers in log.listed.values())
+
     def anomalies(self, firsts: Mapping[str, int]) -> Iterator[Anomaly]:
         """Report the answers that break a rule, given the first known offset of each log."""
         yield from self._malformed
@@ -99,8 +104,8 @@ class Commits:
                     if answer.offset > max(0, firsts.get(log.key, 1)) and not log.origins(answer):
                         yield _uncommitted(log, answer)
                         continue
-                    is_due = is_alone or answer.op in finals
-                    if wrong := _regression(log, answer, log.acknowledged[node] * is_due, before):
+                    due = log.acknowledged[node] if is_alone or answer.op in finals else []
+                    if wrong := _regression(log, answer, due, before):
                         yield wrong
                     else:
                         before.append(answer)

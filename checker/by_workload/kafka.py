@@ -92,7 +92,8 @@ class KafkaChecker:
         observed = Observations(used=polled, what="polled messages")
         if commits.lacking:
             observed = Observations(used=0, what=commits.lacking)
-        verdict = conclude(found, observed, f"{unread:,} sent but unread")
+        listed = f"; {commits.listed:,} committed offsets listed" if commits.listed else ""
+        verdict = conclude(found, observed, f"{unread:,} sent but unread{listed}")
         return with_loss(verdict, len(lost), len(sent), "messages")
 
 

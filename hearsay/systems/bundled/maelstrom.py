@@ -6,6 +6,8 @@ broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or txn-r
 
 import json
 import shlex
+from collections.abc import Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -15,9 +17,11 @@ from hearsay import (
     Add,
     Append,
     Call,
+    Commit,
     CompareAndSet,
     GenerateId,
     Increment,
+    ListCommitted,
     MaelstromClient,
     MaelstromError,
     MaelstromNetwork,
@@ -45,7 +49,6 @@ class Client(MaelstromClient):
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self.workload = node.workload
-        self.consumed: set[str] = set()
 
     def call(self, call: Call) -> Outcome:
         match call:
@@ -72,9 +75,14 @@ class Client(MaelstromClient):
                 self.ask("cas", **{"key": number(key), "from": old, "to": new})
                 return Ok((old,))
             case Txn(micro=(Send(key=key, element=element),)):
-                return Ok((self.ask("send", key=key, msg=element)["offset"],))
-            case Txn(micro=(Poll(key=key, start=start),)):
-                return Ok((self.poll(key, start or 0),))
+                return Ok((self.ask("send", key=key, msg=element).field("offset", Integer),))
+            case Txn(micro=(Poll(), *_) as polls):
+                return Ok(self.poll(polls))
+            case Txn(micro=(Commit(), *_) as steps):
+                offsets = {step.key: step.offset for step in steps if isinstance(step, Commit)}
+                self.ask("commit_offsets", offsets=offsets)
+            case Txn(micro=(ListCommitted(), *_) as steps):
+                return Ok(self.committed([step.key for step in steps]))
             case Txn(micro=steps):
                 return Ok(self.transact([encode_step(step) for step in steps]))
             case _:
@@ -115,14 +123,16 @@ class Client(MaelstromClient):
                 return None
             raise
 
-    def poll(self, key: str, start: int) -> tuple[Any, ...]:
-        if key not in self.consumed:  # Ask as a new consumer would; the answer is not used.
-            self.ask("list_committed_offsets", keys=[key])
-            self.consumed.add(key)
-        messages = self.ask("poll", offsets={key: start})["msgs"].get(key, [])
-        if messages:
-            self.ask("commit_offsets", offsets={key: messages[-1][0]})
-        return tuple(part for message in messages for part in message)
+    def poll(self, polls: Sequence[Any]) -> tuple[Any, ...]:
+        """Return the messages of each log as one flat tuple; a log may be left out or null."""
+        answer = self.ask("poll", offsets={poll.key: poll.start or 0 for poll in polls})
+        logs = answer.field("msgs", dict[str, list[tuple[Integer, Integer]] | None] | None) or {}
+        return tuple(tuple(chain.from_iterable(logs.get(poll.key) or ())) for poll in polls)
+
+    def committed(self, keys: list[str]) -> tuple[int | None, ...]:
+        answer = self.ask("list_committed_offsets", keys=keys)
+        offsets = answer.field("offsets", dict[str, Integer | None] | None) or {}
+        return tuple(map(offsets.get, keys))
 
 
 def number(key: str) -> int:
@@ -148,6 +158,8 @@ class Maelstrom(System):
         "echo": {"payloads": "texts", "must-answer": "yes"},
         "broadcast": {"calls-per-set": 1_000_000, "reads-percent": 50, "quiet-ms": 10_000},
         **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
+        # A client crashes after 25 calls, and a new one resumes from the committed offsets.
+        "kafka": {"offsets": "committed", "reconnect-ops": 25, "quiet-ms": 10_000},
         "append": {"checks-own-writes": "yes"},
         "wr": {"checks-own-writes": "yes"},
     }

@@ -1,0 +1,84 @@
+"""The requests of kafka's clients, and what they make of the answers."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hearsay.checker.answers import MalformedAnswer
+from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
+from hearsay.runs.resolve import read_options
+from hearsay.systems.bundled.maelstrom import Client
+from hearsay.systems.file import with_defaults
+from hearsay.systems.maelstrom.answer import Answer
+
+SEND = Txn("x", (Send("x", 7),))
+POLL = Txn("", (Poll("x", 2), Poll("y", 0)))
+COMMIT = Txn("", (Commit("x", 3), Commit("y", 1)))
+LIST = Txn("", (ListCommitted("x"), ListCommitted("y")))
+
+
+class Answered(Client):
+    """A client without a connection, whose node always answers with the same fields."""
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self.workload = "kafka"
+        self.fields = fields
+        self.requests: list[dict[str, object]] = []
+
+    def ask(self, kind: str, **fields: object) -> Answer:
+        self.requests.append({"type": kind, **fields})
+        return Answer({"type": f"{kind}_ok", **self.fields}, "n0", kind)
+
+
+def test_each_call_is_one_request_with_maelstroms_fields() -> None:
+    client = Answered({"offset": 3, "msgs": {"x": [[2, 9], [3, 7]]}, "offsets": {"y": 1}})
+    outcomes = [client.call(call) for call in (SEND, POLL, COMMIT, LIST)]
+    assert outcomes == [Ok((3,)), Ok(((2, 9, 3, 7), ())), Ok(), Ok((None, 1))]
+    assert client.requests == [
+        {"type": "send", "key": "x", "msg": 7},
+        {"type": "poll", "offsets": {"x": 2, "y": 0}},
+        {"type": "commit_offsets", "offsets": {"x": 3, "y": 1}},
+        {"type": "list_committed_offsets", "keys": ["x", "y"]},
+    ]
+
+
+@pytest.mark.parametrize("nothing", [None, {}, {"x": None}])
+def test_null_means_nothing(nothing: object) -> None:
+    client = Answered({"msgs": nothing, "offsets": nothing})
+    assert [client.call(POLL), client.call(LIST)] == [Ok(((), ())), Ok((None, None))]
+
+
+@pytest.mark.parametrize(
+    ("call", "field", "value"),
+    [
+        (SEND, "offset", None),
+        (SEND, "offset", "3"),
+        (POLL, "msgs", [[2, 9]]),
+        (POLL, "msgs", {"x": [2, 9]}),
+        (POLL, "msgs", {"x": [[2], [9]]}),
+        (LIST, "offsets", [3, 1]),
+        (LIST, "offsets", {"x": True}),
+    ],
+)
+def test_malformed_answer_is_named(call: Txn, field: str, value: object) -> None:
+    with pytest.raises(MalformedAnswer, match=f"its field '{field}' is wrong"):
+        Answered({field: value}).call(call)
+
+
+@pytest.mark.parametrize(
+    ("typed", "offsets", "calls_per_client"),
+    [
+        ({}, "committed", 25),
+        ({"option": ["reconnect_ops=0"]}, "committed", 0),
+        ({"options": {"offsets": "local"}}, "local", 25),
+        ({"system": "etcd"}, None, None),
+    ],
+)
+def test_only_a_system_that_says_so_gets_commits(
+    typed: dict[str, Any], offsets: str | None, calls_per_client: int | None
+) -> None:
+    given = read_options(with_defaults({"system": "maelstrom", "workload": "kafka", **typed}))
+    options = given.get("workload_options", {})
+    assert (options.get("offsets"), options.get("reconnect-ops")) == (offsets, calls_per_client)
