@@ -46,6 +46,8 @@ class Catalogue:
         unseen: Why a kind of trigger cannot fire in this system, for each that cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
         tolerates_damage: If false, a kind damages synced data only if it does nothing else.
+        allows_void_partitions: True if a single node may be asked to suffer "partition", which
+            then does nothing; otherwise that is an error.
     """
 
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
@@ -56,6 +58,11 @@ class Catalogue:
     unseen: Mapping[type[Trigger], str] = field(default_factory=lambda: _NOT_SIMULATED)
     log_events: Sequence[str] = ()
     tolerates_damage: bool = True
+    allows_void_partitions: bool = False
+
+    def is_void(self, kind: str, nodes: Sequence[NodeId]) -> bool:
+        """Return whether ``kind`` may be asked for, but leaves nothing to do among ``nodes``."""
+        return self.allows_void_partitions and kind == "partition" and len(nodes) == 1
 
     def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
         """Return the variants of ``kind`` that the system suffers; there is at least one.

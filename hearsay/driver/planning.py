@@ -72,7 +72,8 @@ def plan_faults(
                 " the field 'when'"
             )
         return load_schedule(options.schedule, nodes, catalogue)
-    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in options.faults)
+    kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
+    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in kinds)
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
@@ -103,6 +104,8 @@ def left_out(options: RunOptions) -> list[str]:
         return []
     catalogue, nodes, lines = load_catalogue(options), node_names(options), []
     for kind in filter(catalogue.kinds.__contains__, options.faults):
+        if catalogue.is_void(kind, nodes):
+            lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
         with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
             lines += [f"--faults {kind} leaves out {it}" for it in catalogue.missing(kind, nodes)]
     for why, kinds in catalogue.left_out(nodes).items() if ALL in options.faults else ():

@@ -115,6 +115,7 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
         log_events=tuple(system.log_events),
         means=lambda fault: means(fault).name,
         tolerates_damage=system.tolerates_damage,
+        allows_void_partitions=isinstance(system.messages, MaelstromNetwork),
     )
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -15,8 +15,8 @@ import msgspec
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.layer import LinkLayer
-from hearsay.system_under_test.conditions import Condition, fate_of_request
-from hearsay.system_under_test.control import CLIENTS
+from hearsay.system_under_test.conditions import Condition, Cut, Flapping, fate_of_request
+from hearsay.system_under_test.control import CLIENTS, UNMET, Evidence, Link
 from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.services import MALFORMED, Service, all_services, error
 from hearsay.wall_clock import RunClock
@@ -107,6 +107,13 @@ class Router(LinkLayer):
     @property
     def carries_peers(self) -> bool:
         return True  # The nodes have no other way.
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        """Undo one ``impose``.  A cut counts even if it met no message: none could go around it."""
+        evidence = await super().lift(links, condition)
+        if evidence == UNMET and isinstance(condition, Cut | Flapping):
+            return Evidence("no node sent a message across it", effect=True)
+        return evidence
 
     def add_client(self, inbox: Inbox) -> str:
         """Return the name of a new client.  No name is used twice, so late answers reach nobody."""

@@ -9,7 +9,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.cli.main import app
-from hearsay.driver.planning import live_options
+from hearsay.driver.planning import left_out, live_options, plan_faults
 from hearsay.errors import BadInput
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options
@@ -28,6 +28,15 @@ def test_a_system_states_its_default_faults_and_time_out(nodes: int) -> None:
     other = options_of(system="etcd", nodes=nodes)
     assert "kill" in other.faults
     assert other.operation_timeout_ms == 1000
+
+
+def test_only_a_single_maelstrom_node_may_be_partitioned_in_vain() -> None:
+    options = options_of(nodes=1, faults="partition")
+    assert len(plan_faults(options).steps) == 1  # The final healing.
+    assert "does nothing" in left_out(options)[0]
+    assert len(plan_faults(options_of(nodes=2, faults="partition")).steps) > 1
+    with pytest.raises(BadInput, match="needs at least 2 nodes"):
+        options_of(system="etcd", nodes=1, faults="partition")
 
 
 @pytest.mark.parametrize(
