@@ -75,14 +75,14 @@ class Client(MaelstromClient):
                 self.ask("cas", **{"key": number(key), "from": old, "to": new})
                 return Ok((old,))
             case Txn(micro=(Send(key=key, element=element),)):
-                return Ok((self.ask("send", key=key, msg=element).field("offset", Integer),))
+                return Ok((self.ask("send", key=log(key), msg=element).field("offset", Integer),))
             case Txn(micro=(Poll(), *_) as polls):
                 return Ok(self.poll(polls))
             case Txn(micro=(Commit(), *_) as steps):
-                offsets = {step.key: step.offset for step in steps if isinstance(step, Commit)}
+                offsets = {log(step.key): step.offset for step in steps if isinstance(step, Commit)}
                 self.ask("commit_offsets", offsets=offsets)
             case Txn(micro=(ListCommitted(), *_) as steps):
-                return Ok(self.committed([step.key for step in steps]))
+                return Ok(self.committed([log(step.key) for step in steps]))
             case Txn(micro=steps):
                 return Ok(self.transact([encode_step(step) for step in steps]))
             case _:
@@ -125,9 +125,10 @@ class Client(MaelstromClient):
 
     def poll(self, polls: Sequence[Any]) -> tuple[Any, ...]:
         """Return the messages of each log as one flat tuple; a log may be left out or null."""
-        answer = self.ask("poll", offsets={poll.key: poll.start or 0 for poll in polls})
+        starts = {log(poll.key): poll.start or 0 for poll in polls}
+        answer = self.ask("poll", offsets=starts)
         logs = answer.field("msgs", dict[str, list[tuple[Integer, Integer]] | None] | None) or {}
-        return tuple(tuple(chain.from_iterable(logs.get(poll.key) or ())) for poll in polls)
+        return tuple(tuple(chain.from_iterable(logs.get(key) or ())) for key in starts)
 
     def committed(self, keys: list[str]) -> tuple[int | None, ...]:
         answer = self.ask("list_committed_offsets", keys=keys)
@@ -139,6 +140,11 @@ def number(key: str) -> int:
     """Return the integer that stands for a key: 7 for "k7", and 702 for its part "k7.2"."""
     group, _, part = key.removeprefix("k").partition(".")
     return int(group) * 100 + int(part, 36) if part else int(group)
+
+
+def log(key: str) -> str:
+    """Return Maelstrom's name of a log, "7" for "k7": many nodes shard by that number."""
+    return str(number(key))
 
 
 def encode_step(step: Any) -> tuple[str, int, Any]:

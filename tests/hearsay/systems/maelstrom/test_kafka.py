@@ -13,10 +13,10 @@ from hearsay.systems.bundled.maelstrom import Client
 from hearsay.systems.file import with_defaults
 from hearsay.systems.maelstrom.answer import Answer
 
-SEND = Txn("x", (Send("x", 7),))
-POLL = Txn("", (Poll("x", 2), Poll("y", 0)))
-COMMIT = Txn("", (Commit("x", 3), Commit("y", 1)))
-LIST = Txn("", (ListCommitted("x"), ListCommitted("y")))
+SEND = Txn("k0", (Send("k0", 7),))
+POLL = Txn("", (Poll("k0", 2), Poll("k1", 0)))
+COMMIT = Txn("", (Commit("k0", 3), Commit("k1", 1)))
+LIST = Txn("", (ListCommitted("k0"), ListCommitted("k1")))
 
 
 class Answered(Client):
@@ -33,18 +33,18 @@ class Answered(Client):
 
 
 def test_each_call_is_one_request_with_maelstroms_fields() -> None:
-    client = Answered({"offset": 3, "msgs": {"x": [[2, 9], [3, 7]]}, "offsets": {"y": 1}})
+    client = Answered({"offset": 3, "msgs": {"0": [[2, 9], [3, 7]]}, "offsets": {"1": 1}})
     outcomes = [client.call(call) for call in (SEND, POLL, COMMIT, LIST)]
     assert outcomes == [Ok((3,)), Ok(((2, 9, 3, 7), ())), Ok(), Ok((None, 1))]
     assert client.requests == [
-        {"type": "send", "key": "x", "msg": 7},
-        {"type": "poll", "offsets": {"x": 2, "y": 0}},
-        {"type": "commit_offsets", "offsets": {"x": 3, "y": 1}},
-        {"type": "list_committed_offsets", "keys": ["x", "y"]},
+        {"type": "send", "key": "0", "msg": 7},
+        {"type": "poll", "offsets": {"0": 2, "1": 0}},
+        {"type": "commit_offsets", "offsets": {"0": 3, "1": 1}},
+        {"type": "list_committed_offsets", "keys": ["0", "1"]},
     ]
 
 
-@pytest.mark.parametrize("nothing", [None, {}, {"x": None}])
+@pytest.mark.parametrize("nothing", [None, {}, {"0": None}])
 def test_null_means_nothing(nothing: object) -> None:
     client = Answered({"msgs": nothing, "offsets": nothing})
     assert [client.call(POLL), client.call(LIST)] == [Ok(((), ())), Ok((None, None))]
@@ -56,10 +56,10 @@ def test_null_means_nothing(nothing: object) -> None:
         (SEND, "offset", None),
         (SEND, "offset", "3"),
         (POLL, "msgs", [[2, 9]]),
-        (POLL, "msgs", {"x": [2, 9]}),
-        (POLL, "msgs", {"x": [[2], [9]]}),
+        (POLL, "msgs", {"0": [2, 9]}),
+        (POLL, "msgs", {"0": [[2], [9]]}),
         (LIST, "offsets", [3, 1]),
-        (LIST, "offsets", {"x": True}),
+        (LIST, "offsets", {"0": True}),
     ],
 )
 def test_malformed_answer_is_named(call: Txn, field: str, value: object) -> None:
