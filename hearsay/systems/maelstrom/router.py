@@ -131,7 +131,7 @@ class Router(LinkLayer):
             raise _bad(f"printed a malformed message ({problem})", line) from None
         except (ValueError, RecursionError):
             raise _bad("printed a line that is not JSON (logs belong on stderr)", line) from None
-        if memoryview(message.body)[:1] != b"{":
+        if memoryview(message.body)[0] != ord("{"):
             raise _bad("printed a message whose body is not an object", line)
         for field, name in (("src", message.src), ("dest", message.dest)):
             if name not in self.inboxes:
