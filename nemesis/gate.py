@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import operator
 import random
-from dataclasses import dataclass, fields
+from copy import copy
 from typing import Final, assert_never
+
+from msgspec import Struct
+from msgspec.structs import astuple
 
 from hearsay.system_under_test.conditions import (
     Condition,
@@ -30,8 +34,7 @@ _PIECES_PER_S: Final = 50
 _PIECE_MIN: Final = 512
 
 
-@dataclass(slots=True, kw_only=True)
-class LinkCounts:
+class LinkCounts(Struct):
     """Counts of what happened on one link.
 
     Attributes:
@@ -87,9 +90,7 @@ class LinkCounts:
     straggled: int = 0
 
     def __sub__(self, other: LinkCounts) -> LinkCounts:
-        return LinkCounts(
-            **{f.name: getattr(self, f.name) - getattr(other, f.name) for f in fields(self)}
-        )
+        return LinkCounts(*map(operator.sub, astuple(self), astuple(other)))
 
 
 class Gate:
@@ -198,4 +199,4 @@ class Gate:
     @property
     def snapshot(self) -> LinkCounts:
         """Return a copy of this link's counters."""
-        return self.counts - LinkCounts()
+        return copy(self.counts)

@@ -6,8 +6,10 @@ import asyncio
 import random
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Final, Self
+
+from msgspec.structs import asdict
 
 from hearsay.histories.quantities import format_count
 from hearsay.nemesis.errors import UnknownNode

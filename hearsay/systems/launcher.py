@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import itertools
 import json
 import os
 import select
@@ -32,6 +33,8 @@ from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.supervisor.hand_over import submit
 
 POLL_INTERVAL_MS: Final = 20
+POLLS_PER_UDP_POLL: Final = 10
+"""Reading the kernel's tables of UDP sockets takes milliseconds, and 50 nodes may start at once."""
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
 """The most attempts to kill a node's leftover processes: a process stuck in I/O may never die."""
@@ -153,18 +156,19 @@ def _watch(program_end: int, harness_end: int, address: tuple[str, int]) -> None
     poll.register(program_end, select.POLLIN)
     poll.register(harness_end, select.POLLIN)
     ready = False
+    polls = itertools.count(1)
     while not poll.poll(None if ready else POLL_INTERVAL_MS):
-        if not ready and _is_served(address):
+        if not ready and _is_served(address, or_udp=next(polls) % POLLS_PER_UDP_POLL == 0):
             ready = True
             with contextlib.suppress(OSError):  # The harness has ended and reads no more.
                 say_ready()
 
 
-def _is_served(address: tuple[str, int]) -> bool:
+def _is_served(address: tuple[str, int], *, or_udp: bool) -> bool:
     try:
         socket.create_connection(address, timeout=CONNECT_TIMEOUT_S).close()
     except OSError:
-        return takes_datagrams(*address)
+        return or_udp and takes_datagrams(*address)
     return True
 
 

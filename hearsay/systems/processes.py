@@ -256,7 +256,8 @@ class SystemRunner(Linked, Machines, Operator):
         By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
         all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
-        nodes: dict[str, Node] = {node: self._seen(node, process) for node in self.nodes}
+        routes = self._routes(CLIENTS, self.nodes)
+        nodes: dict[str, Node] = {node: self._seen(node, process, routes) for node in self.nodes}
         serving = nodes if self.guarded.system.smart_clients else self._serving
         choice = self._choice(contact)
 
@@ -564,11 +565,6 @@ class SystemRunner(Linked, Machines, Operator):
     async def _unconnected(self, node: NodeId) -> str | None:
         """Return why the first port of ``node`` is not open, or ``None`` if it is."""
         at = self._members[node].node
-        with on(host := self._network.host(node)):
-            # On loopback any program may have this port for UDP, so it cannot disprove a kill.
-            is_own = host is not None or node in self._first_processes()
-            if is_own and takes_datagrams(at.host, at.port()):
-                return None
         try:
             with on(self._network.host(HARNESS)):
                 async with asyncio.timeout(CONNECT_MAX_S):
@@ -576,6 +572,11 @@ class SystemRunner(Linked, Machines, Operator):
         except OSError as error:
             if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
                 raise
+            with on(host := self._network.host(node)):
+                # On loopback any program may have this UDP port, so it cannot disprove a kill.
+                is_own = host is not None or node in self._first_processes()
+                if is_own and takes_datagrams(at.host, at.port()):
+                    return None
             why = f": {error}" if str(error) else ""
             return f"nothing listens on {at.host}:{at.port()}{why}"
         writer.close()
@@ -621,14 +622,13 @@ class SystemRunner(Linked, Machines, Operator):
         """Return ``_direct`` without the nodes that stay down because their files are damaged."""
         return tuple(node for node in self._direct if node.name not in self._absent)
 
-    def _seen(self, node: NodeId, process: ProcessId) -> Node:
+    def _seen(self, node: NodeId, process: ProcessId, routes: Mapping[str, str]) -> Node:
         """Return ``node`` as clients see it, which may be with the host and ports of proxies."""
         ways = {name: self._network.address(CLIENTS, node, name) for name in self._services}
         at, (host, _) = self._members[node].node, ways[self._services[0]]
         ports = {service: port for service, (_, port) in ways.items()}
-        return replace(
-            at, host=host, ports=ports, peers=self._peers(CLIENTS, node), process=process
-        )
+        peers = {peer: route for peer, route in routes.items() if peer != node}
+        return replace(at, host=host, ports=ports, peers=peers, process=process)
 
     def _planned(self, node: NodeId) -> Node:
         """Build the user's ``Node`` object for this node ID, with the ports reserved for it."""
@@ -643,16 +643,15 @@ class SystemRunner(Linked, Machines, Operator):
             ports={service: port for service, (_, port) in listeners.items()},
             directory=(self._directory / node).resolve(),
             members=members,
-            peers=self._peers(node, node),
+            peers=self._routes(node, [peer for peer in self.nodes if peer != node]),
             user=self.guarded.system.user if os.geteuid() == 0 else None,
             workload=self._workload,
             role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
             roles=self._roles,
         )
 
-    def _peers(self, source: str, but: str) -> dict[str, str]:
-        first = self._services[0]
-        return {peer: self._route(source, peer, first) for peer in self.nodes if peer != but}
+    def _routes(self, source: str, targets: Sequence[str]) -> dict[str, str]:
+        return {target: self._route(source, target, self._services[0]) for target in targets}
 
     def _route(self, source: str | None, target: str, service: str) -> str:
         host, port = self._network.address(source, target, service)

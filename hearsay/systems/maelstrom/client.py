@@ -66,7 +66,9 @@ class MaelstromClient:
                 if answer["type"] == "error":
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
-            if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(self._sent):
+            if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(
+                self._sent
+            ):
                 Answer(body, self._node, kind).reject(f"its in_reply_to is not {self._sent}")
         raise ConnectionError("the node has ended")
 

@@ -94,7 +94,8 @@ class Router(LinkLayer):
         self._clock = clock
         self._record = record
         services = all_services(random.Random(rng.random()))
-        self._names = f"nodes ({nodes[0]} to {nodes[-1]}), services ({', '.join(services)})"
+        span = nodes[0] if len(nodes) == 1 else f"{nodes[0]} to {nodes[-1]}"
+        self._names = f"nodes ({span}), services ({', '.join(services)})"
         self.inboxes: Final[dict[str, Inbox]] = {
             name: partial(self._serve, service) for name, service in services.items()
         }

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
-
 import pytest
+from msgspec.structs import asdict
 
 from hearsay.nemesis.gate import LinkCounts
 from hearsay.system_under_test.conditions import (

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import random
-from dataclasses import asdict
 
 import pytest
+from msgspec.structs import asdict
 
 from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.switch import wire

@@ -54,6 +54,55 @@ def test_seq_kv_may_show_the_past_but_takes_no_client_back() -> None:
     assert is_behind
 
 
+def test_seq_kv_shows_the_present_only_after_a_change() -> None:
+    ask = service("seq-kv")
+    ask("n1", "write", key="sync", value=0)
+    ask("n0", "write", value=1)
+    assert ask("n1", "read")["code"] == 20
+    ask("n1", "write", key="sync", value=0)
+    assert ask("n1", "read")["code"] == 20, "a write that changes nothing can lie in the past"
+    ask("n1", "write", key="sync", value=1)
+    assert ask("n1", "read")["value"] == 1
+
+
+def test_seq_kv_applies_a_change_to_the_latest_state() -> None:
+    ask = service("seq-kv")
+    ask("n1", "write", value=1)
+    ask("n0", "write", value=2)
+    assert ask("n1", "cas", **{"from": 1, "to": 1}) == {"type": "cas_ok"}
+    assert ask("n1", "cas", **{"from": 1, "to": 3})["code"] == 22
+    assert ask("n1", "read")["value"] == 2
+
+
+def test_seq_kv_lets_a_poller_catch_up_even_while_others_write() -> None:
+    ask = service("seq-kv")
+    ask("n0", "write", value=1)
+    seen = []
+    for turn in range(5):
+        ask("n0", "write", key="other", value=turn)
+        seen.append(ask("n1", "read").get("value"))
+    assert seen == [None, None, None, 1, 1]
+
+
+def test_seq_kv_shows_one_state_of_all_keys() -> None:
+    ask, rng = service("seq-kv"), random.Random(1)
+    for value in range(300):
+        ask("n0", "write", key="first", value=value)
+        ask("n0", "write", key="second", value=value)
+        if rng.random() < 0.1:
+            second = ask("n1", "read", key="second").get("value", -1)
+            assert ask("n1", "read", key="first").get("value", -1) >= second
+
+
+def test_lww_kv_lets_two_clients_win_one_compare_and_set() -> None:
+    def winners(name: str, seed: int) -> int:
+        ask, swap = service(name, seed), {"from": 0, "to": 1, "create_if_not_exists": True}
+        return sum(ask(client, "cas", **swap)["type"] == "cas_ok" for client in ("n0", "n1"))
+
+    assert {winners("lww-kv", seed) for seed in SEEDS} == {1, 2}
+    assert {winners("seq-kv", seed) for seed in SEEDS} == {1}
+
+
 def test_lww_kv_forgets_for_a_while_but_its_replicas_agree_in_the_end() -> None:
     answers = set()
     for seed in SEEDS:
