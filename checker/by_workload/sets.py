@@ -171,7 +171,7 @@ class _Set:
         value, key = describe_value(element.value), describe_key(self.key)
         headline = f"Lost element of {key}: {value} had been added, but went missing for good"
         lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
-        if lacking and len(lacking) < len(self.finals):
+        if lacking and (self.was_quiet or len(lacking) < len(self.finals)):
             lacking.sort(key=lambda node: (len(node), node))
             more = f" and {len(lacking) - _NODES_MAX} more" if len(lacking) > _NODES_MAX else ""
             headline += f" at {', '.join(lacking[:_NODES_MAX])}{more}"
