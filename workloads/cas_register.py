@@ -11,7 +11,7 @@ Checking is also slower, so each key gets fewer calls.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Literal
 
 from hearsay.histories.call import Call, CompareAndSet, Write
 from hearsay.histories.op import ProcessId
@@ -28,8 +28,8 @@ class CasRegisterWorkload(Register):
     reads_percent, writes_percent, ops_per_key = 25, 30, 60
     values: int = option(5, "number of different values that are written", least=1, most=1000)
     value_min: int = option(1, "smallest value that is written")
-    expects_absent: bool = option(
-        default=True, meaning="whether a compare-and-set may expect that its key is absent"
+    expected: Literal["any", "present"] = option(
+        "any", "values that a compare-and-set expects; any includes that the key is absent"
     )
     value_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of the written values"
@@ -44,7 +44,7 @@ class CasRegisterWorkload(Register):
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.
                 guess = self.value_min + rest // self.values % self.values
-                wild = rest // self.values**2 % 2 or (seen is None and not self.expects_absent)
+                wild = rest // self.values**2 % 2 or (seen is None and self.expected == "present")
                 return CompareAndSet(name, guess if wild else seen, value)
             case call:
                 return call

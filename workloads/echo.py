@@ -34,13 +34,13 @@ class Echo(KeyedWorkload):
     acknowledged_min, concurrency_min = 10, 1
 
     payloads: Literal["numbers", "texts"] = option("numbers", "kind of values that are sent")
-    must_answer: bool = option(
-        default=False, meaning="whether every echo must be answered in a run without faults"
+    unanswered: Literal["allowed", "forbidden"] = option(
+        "allowed", "checker's rule for echoes that get no answer in a run without faults"
     )
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (EchoChecker(must_answer=self.must_answer),)
+        return (EchoChecker(must_answer=self.unanswered == "forbidden"),)
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
         del process, number

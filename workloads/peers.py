@@ -50,7 +50,7 @@ _LIN_KV: Final[Mapping[str, Setting]] = {
     "reads-percent": 50,
     "writes-percent": 33,
     "value-min": 0,
-    "expects-absent": "no",
+    "expected": "present",
 }
 _TXN: Final[Mapping[str, Setting]] = {
     "keys-active": 10,

@@ -10,7 +10,7 @@ import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final
+from typing import Final, Literal
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.own_writes import OwnWritesChecker
@@ -70,14 +70,14 @@ class TxnWorkload(Workload):
         "whole: the history has every write; partial: it lacks some, so reads may return unknown"
         " values (only in the workload wr)",
     )
-    checks_own_writes: bool = option(
-        default=False, meaning="whether a transaction must see its own writes at every level"
+    own_writes: Literal["by-model", "always"] = option(
+        "by-model", "when a transaction must see its own writes: as its model says, or always"
     )
 
     @property
     def own_checkers(self) -> tuple[Checker, ...]:
         """Return the checkers that judge beside that of the consistency model."""
-        return (OwnWritesChecker(),) if self.checks_own_writes else ()
+        return (OwnWritesChecker(),) if self.own_writes == "always" else ()
 
     def write(self, key: str, value: int) -> Micro:
         """Return a step that writes ``value``, which is unique for ``key``."""

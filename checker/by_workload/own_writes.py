@@ -48,13 +48,14 @@ def _missed(op: Op) -> Iterator[Anomaly]:
                 known[key].append(seen)
                 own, replaced = written.get(key, (None, []))
                 missed = [each for each in appended[key] if each not in elements_of(seen)]
-                for value in [own] if seen in replaced else missed[:1]:
+                for unseen in [own] if seen in replaced else missed[:1]:
                     yield anomaly(
                         "own-write-missed",
                         "Adya 1999",
                         (op,),
-                        f"process {op.process} wrote {describe_value(value)} to {describe_key(key)}"
-                        f" and then read {describe_value(seen)} there, in the same transaction",
+                        f"process {op.process} wrote {describe_value(unseen)} to"
+                        f" {describe_key(key)} and then read {describe_value(seen)} there, in the"
+                        " same transaction",
                         [describe_op(op)],
                     )
             case _:

@@ -15,7 +15,7 @@ from hearsay.driver.effects import OpenClient
 from hearsay.driver.planning import driver_of, plan_faults
 from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import Nanos, ProcessId, replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.judge import judge
@@ -63,7 +63,7 @@ def test_counters_get_maelstroms_calls(workload: str, least: int, reads: float) 
 def judged(workload: str, *lines: str) -> Verdict:
     """Judge a run whose final reads begin at 100; process p asks the node np."""
     parsed = parse_history("\n".join(lines))
-    ops = tuple(replace(op, node=f"n{op.process % 10}") for op in parsed.ops)
+    ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
     history = replace(parsed, ops=ops, last_reads_from=Nanos(100))
     checkers = [each for each in checkers_of(options_of(workload)) if each.name != "vacuity"]
     return combine(judge(each, history, Budget()) for each in checkers)

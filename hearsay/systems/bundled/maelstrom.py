@@ -64,7 +64,8 @@ class Client(MaelstromClient):
                 self.ask("add", element=element)
             case Read() if self.workload in SETS:
                 field = "messages" if self.workload == "broadcast" else "value"
-                return Ok((sorted(self.ask("read").field(field, list[Integer] | None) or ()),))
+                elements = self.ask("read").field(field, list[Integer] | None)
+                return Ok((tuple(sorted(elements or ())),))
             case Read() if self.workload == "counter":
                 return Ok((self.ask("read").field("value", Integer),))
             case Read(key=key):
@@ -89,14 +90,14 @@ class Client(MaelstromClient):
                 raise NotImplementedError(call)
         return Ok()
 
-    def echo(self, payload: object) -> object:
+    def echo(self, payload: object) -> Any:
         answer = self.ask("echo", echo=payload)
         echoed = answer.field("echo", type(payload))
         if isinstance(echoed, str) and echoed.isdecimal():  # That would pass for a client's slip.
             answer.reject(f"the payload was {json.dumps(payload)}")
         return echoed
 
-    def generate(self) -> object:
+    def generate(self) -> Any:
         """Return a new identifier.  Any JSON is one; the unusual ones are recorded as text."""
         given = self.ask("generate")["id"]
         is_number = type(given) is int and abs(given) < 2**63
@@ -161,13 +162,13 @@ class Maelstrom(System):
     )
     default_workload, default_faults, default_timeout_ms = "lin-kv", (), 5_000
     default_options = {
-        "echo": {"payloads": "texts", "must-answer": "yes"},
+        "echo": {"payloads": "texts", "unanswered": "forbidden"},
         "broadcast": {"calls-per-set": 1_000_000, "reads-percent": 50, "quiet-ms": 10_000},
         **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
         # A client crashes after 25 calls, and a new one resumes from the committed offsets.
         "kafka": {"offsets": "committed", "reconnect-ops": 25, "quiet-ms": 10_000},
-        "append": {"checks-own-writes": "yes"},
-        "wr": {"checks-own-writes": "yes"},
+        "append": {"own-writes": "always"},
+        "wr": {"own-writes": "always"},
     }
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""

@@ -7,7 +7,7 @@ import socket
 from typing import Final
 
 from hearsay.systems.interface.node import Node
-from hearsay.systems.maelstrom.answer import Answer
+from hearsay.systems.maelstrom.answer_body import AnswerBody
 
 ERRORS: Final = {
     0: "timeout",
@@ -46,7 +46,7 @@ class MaelstromClient:
         self._connection = socket.create_connection((node.host, node.port()))
         self._answers = self._connection.makefile("rb")
 
-    def ask(self, kind: str, **fields: object) -> Answer:
+    def ask(self, kind: str, **fields: object) -> AnswerBody:
         """Send a request of the type ``kind``, and return the body of the answer.
 
         ``answer.field("value", int)`` returns a field after checking its type.
@@ -62,14 +62,14 @@ class MaelstromClient:
         for line in self._answers:
             body = json.loads(line)
             if body.get("in_reply_to") == self._sent:
-                answer = Answer(body, self._node, kind)
+                answer = AnswerBody(body, self._node, kind)
                 if answer["type"] == "error":
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
             if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(
                 self._sent
             ):
-                Answer(body, self._node, kind).reject(f"its in_reply_to is not {self._sent}")
+                AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._sent}")
         raise ConnectionError("the node has ended")
 
     def close(self) -> None:

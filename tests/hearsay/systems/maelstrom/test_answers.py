@@ -17,7 +17,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options
 from hearsay.systems.bundled.maelstrom import Client, Maelstrom
 from hearsay.systems.file import with_defaults
-from hearsay.systems.maelstrom.answer import Answer
+from hearsay.systems.maelstrom.answer_body import AnswerBody
 
 READ = Read("k0")
 ECHO = Txn("k0", (Write("k0", "Please echo 1"), READ))
@@ -31,9 +31,9 @@ class Answered(Client):
     def __init__(self, workload: str, body: dict[str, Any]) -> None:
         self.workload, self.body = workload, body
 
-    def ask(self, kind: str, **fields: object) -> Answer:
+    def ask(self, kind: str, **fields: object) -> AnswerBody:
         del fields
-        return Answer({"type": f"{kind}_ok", **self.body}, "n0", kind)
+        return AnswerBody({"type": f"{kind}_ok", **self.body}, "n0", kind)
 
 
 @pytest.mark.parametrize(
@@ -66,8 +66,8 @@ def test_a_malformed_answer_is_quoted_with_its_flaw(
 @pytest.mark.parametrize(
     ("workload", "call", "body", "value"),
     [
-        ("broadcast", READ, {"messages": None}, []),  # As Go writes an empty slice.
-        ("set-full", READ, {"value": [2, 1]}, [1, 2]),
+        ("broadcast", READ, {"messages": None}, ()),  # As Go writes an empty slice.
+        ("set-full", READ, {"value": [2, 1]}, (1, 2)),
         ("wr", WRITES, {"txn": [["w", 0, 1], ["r", 0, None]]}, None),
         ("append", APPENDS, {"txn": [["append", 0, 1], ["r", 0, [1]]]}, [1]),
     ],
@@ -100,7 +100,7 @@ def options_of(workload: str, **typed: object) -> RunOptions:
 
 def found(options: RunOptions, text: str) -> set[str]:
     checkers = (each for each in checkers_of(options) if each.name != "vacuity")
-    history = parse_history(text.replace("|", "\n"))
+    history = parse_history(text.replace("&", "\n"))
     verdict = combine(each.check(history, Budget()) for each in checkers)
     assert not isinstance(verdict, Inconclusive), verdict
     return {each.kind for each in verdict.anomalies} if isinstance(verdict, Invalid) else set()
@@ -110,14 +110,14 @@ def found(options: RunOptions, text: str) -> set[str]:
     ("text", "uncommitted", "committed"),
     [
         ("txn { write x 2; read x } -> 2 [2, 3]", "", ""),
-        ("txn { read x } -> nil [2, 3] | 1: txn { read x } -> 1 [4, 5]", "", ""),
+        ("txn { read x } -> nil [2, 3] & 1: txn { read x } -> 1 [4, 5]", "", ""),
         ("txn { read x } -> 9 [2, 3]", "garbage-read", "garbage-read"),
-        ("txn { write y 2; read y; read x } -> nil, 1 [2, 3]", *2 * ["own-write-missed"]),
-        ("txn { read x; write x 2; read x } -> 1, 1 [2, 3]", *2 * ["own-write-missed"]),
-        ("txn { write y 1 }: failed (no) [2, 3] | 1: txn { read y } -> 1 [4, 5]", "", "G1a"),
-        ("txn { write y 1; write y 2 }: ok [2, 3] | 1: txn { read y } -> 1 [4, 5]", "", "G1b"),
+        ("txn { write y 2; read y; read x } -> nil | 1 [2, 3]", *2 * ["own-write-missed"]),
+        ("txn { read x; write x 2; read x } -> 1 | 1 [2, 3]", *2 * ["own-write-missed"]),
+        ("txn { write y 1 }: failed (no) [2, 3] & 1: txn { read y } -> 1 [4, 5]", "", "G1a"),
+        ("txn { write y 1; write y 2 }: ok [2, 3] & 1: txn { read y } -> 1 [4, 5]", "", "G1b"),
         (
-            "txn { write y 1; read z } -> 1 [2, 5] | 2: txn { write z 1; read y } -> 1 [2, 5]",
+            "txn { write y 1; read z } -> 1 [2, 5] & 2: txn { write z 1; read y } -> 1 [2, 5]",
             "",
             "G1c",
         ),
@@ -128,18 +128,18 @@ def test_totally_available_transactions_are_held_to_their_level(
 ) -> None:
     for level, kind in (("read-uncommitted", uncommitted), ("read-committed", committed)):
         options = options_of("txn-rw-register", consistency_model=level)
-        assert found(options, f"0: txn {{ write x 1 }}: ok [0, 1] | 1: {text}") == {kind} - {""}
+        assert found(options, f"0: txn {{ write x 1 }}: ok [0, 1] & 1: {text}") == {kind} - {""}
 
 
 def test_a_list_must_have_its_transactions_own_append() -> None:
     options = options_of("txn-list-append", consistency_model="read-uncommitted")
-    text = "0: txn {{ append x 1 }}: ok [0, 1] | 0: txn {{ append x 2; read x }} -> {} [2, 3]"
+    text = "0: txn {{ append x 1 }}: ok [0, 1] & 0: txn {{ append x 2; read x }} -> {} [2, 3]"
     assert found(options, text.format("[1]")) == {"own-write-missed"}
     assert not found(options, text.format("[1, 2]"))
 
 
 def test_every_echo_must_be_answered() -> None:
-    text = "0: txn { write e 1; read e } -> 1 [0, 1] | 0: txn { write e 2; read e }"
+    text = "0: txn { write e 1; read e } -> 1 [0, 1] & 0: txn { write e 2; read e }"
     assert found(options_of("echo"), f"{text}: unknown (no answer) [2, ?]") == {"no-echo"}
     assert not found(options_of("echo"), f"{text} -> 2 [2, 3]")
 

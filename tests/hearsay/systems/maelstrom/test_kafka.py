@@ -11,7 +11,7 @@ from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
 from hearsay.runs.resolve import read_options
 from hearsay.systems.bundled.maelstrom import Client
 from hearsay.systems.file import with_defaults
-from hearsay.systems.maelstrom.answer import Answer
+from hearsay.systems.maelstrom.answer_body import AnswerBody
 
 SEND = Txn("k0", (Send("k0", 7),))
 POLL = Txn("", (Poll("k0", 2), Poll("k1", 0)))
@@ -27,9 +27,9 @@ class Answered(Client):
         self.fields = fields
         self.requests: list[dict[str, object]] = []
 
-    def ask(self, kind: str, **fields: object) -> Answer:
+    def ask(self, kind: str, **fields: object) -> AnswerBody:
         self.requests.append({"type": kind, **fields})
-        return Answer({"type": f"{kind}_ok", **self.fields}, "n0", kind)
+        return AnswerBody({"type": f"{kind}_ok", **self.fields}, "n0", kind)
 
 
 def test_each_call_is_one_request_with_maelstroms_fields() -> None:

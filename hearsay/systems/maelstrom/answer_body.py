@@ -12,7 +12,7 @@ from hearsay.checker.answers import MalformedAnswer
 _QUOTE_MAX: Final = 200
 
 
-class Answer(dict[str, Any]):
+class AnswerBody(dict[str, Any]):
     """The body of an answer; reading a field that it lacks raises ``MalformedAnswer``."""
 
     def __init__(self, body: dict[str, Any], node: str, asked: str) -> None:
