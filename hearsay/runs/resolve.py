@@ -11,6 +11,7 @@ from typing import Any, Final, get_args
 import msgspec
 from msgspec import UNSET
 
+from hearsay.checker.figures import MSGS_PER_OP
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
 from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
@@ -23,6 +24,7 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.errors import BadOption, UnknownWorkload
+from hearsay.workloads.limits import limits_of
 from hearsay.workloads.options import Setting
 from hearsay.workloads.peers import meant_by
 
@@ -176,6 +178,16 @@ def workload_of(options: RunOptions) -> Workload:
     chosen = options.workload if place is None else load_workload(place, options.settings)
     with _named():
         return workload(chosen, options.workload_options)
+
+
+def refuse_message_limit(options: RunOptions) -> None:
+    """Raise ``BadInput`` if a run limits its messages; call this if its system records none."""
+    for limit in limits_of(None, options.workload_options):
+        if limit.figure == MSGS_PER_OP:
+            raise BadInput(
+                f"--option {limit.option}: {options.system} does not record its messages, so they"
+                " cannot be counted; leave the option out"
+            )
 
 
 def clients_of(options: RunOptions) -> ClientOptions:

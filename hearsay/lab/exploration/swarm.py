@@ -33,7 +33,7 @@ from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
-from hearsay.runs.resolve import check_options, workload_of
+from hearsay.runs.resolve import check_options, refuse_message_limit, workload_of
 from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
@@ -125,6 +125,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     fixed = {name: value for name, value in given.items() if value is not None}
     options = structs.replace(draft.options, **{"at_once": draft.at_once, **fixed})
     check_options(options)
+    refuse_message_limit(options)
     with_defaults = workload_of(structs.replace(options, workload_options={}))
     drawn_options = _options(derive(seed, "swarm", "options"), with_defaults)
     options_chosen = (

@@ -14,17 +14,14 @@ from hearsay import BadInput, Figure, History, Workload
 from hearsay.checker.figures import Limit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
-from hearsay.histories.cluster.event import Completed, Invoked
+from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.judging.figures import figures_of
-from hearsay.nemesis.schedule import Schedule
 from hearsay.report.text import figure_lines
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
-from hearsay.runs.resolve import opening_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.workloads.options import Setting
 from tests.hearsay.cli.hearsay import hearsay_here
@@ -43,8 +40,14 @@ def stored(folder: Path, limit: Setting | None = None) -> RunDirectory:
     settings = {} if limit is None else {"msgs-per-op-max": limit}
     options = RunOptions(seed=1, system="mine.py", workload_options=settings, faults=())
     run = RunStore(folder / "runs").create(record_of(options, "hearsay run", (), 0))
-    with JournalWriter(run.journal, opening_of(options, Schedule(steps=()))) as journal:
-        calls = [(Write("x", 1), Ok()), *[(Read("x"), Ok((1,)))] * 2, (Read("x"), Indeterminate("?"))]
+    with JournalWriter(
+        run.journal, Opened(workload="register", options=options.workload_options)
+    ) as journal:
+        calls = [
+            (Write("x", 1), Ok()),
+            *[(Read("x"), Ok((1,)))] * 2,
+            (Read("x"), Indeterminate("?")),
+        ]
         for op, (call, outcome) in enumerate(calls):
             which: dict[str, Any] = {"op": op, "process": ProcessId(op)}
             journal.write(Invoked(time=Nanos(2 * op), call=call, **which))
@@ -136,7 +139,7 @@ def test_limit_that_cannot_be_checked_is_refused_before_the_run(
 
 class Measured(Workload):
     model = "register"
-    measures = {"size": "operations", "delay-max": "a delay"}  # noqa: RUF012
+    measures = {"size": "operations", "delay-max": "a delay"}
 
     def calls(self, rng: object) -> Iterable[Read]:
         del rng
@@ -148,7 +151,11 @@ class Measured(Workload):
 
 @pytest.mark.parametrize(
     ("options", "word"),
-    [({"size-max": 2}, "valid"), ({"size-max": 1.9}, "invalid"), ({"delay-max": 9}, "inconclusive")],
+    [
+        ({"size-max": 2}, "valid"),
+        ({"size-max": 1.9}, "invalid"),
+        ({"delay-max": 9}, "inconclusive"),
+    ],
 )
 def test_users_workload_has_figures_and_limits(options: dict[str, float], word: str) -> None:
     judged = hearsay.check(WRITE_AND_READ, workload=Measured(), options=options)
@@ -169,7 +176,9 @@ def test_users_workload_is_blamed_for_what_is_no_figure(given: Any) -> None:
 
 def test_figure_just_beyond_its_limit_is_not_rounded_to_it() -> None:
     limit = Limit(option="a-max", figure="a", bound=30)
-    verdict = check_limits([limit], {"a": Figure("a", 30.0004)})
+    verdict = check_limits(
+        [limit], {"a": Figure("a", 30.0004)}, hearsay.check(WRITE_AND_READ).history
+    )
     assert isinstance(verdict, Invalid)
     assert "a is 30.0004, above the limit of 30 " in verdict.anomalies[0].explanation
 
