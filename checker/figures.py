@@ -72,8 +72,12 @@ class Limit:
 
 def amount(value: float, unit: str = "", decimals: int | None = None) -> str:
     """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms", "0.9987"."""
-    decimals = decimals or (4 if abs(value) < 1 else 2)
+    decimals = decimals or _decimals_for(value)
     return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
+
+
+def _decimals_for(value: float) -> int:
+    return 4 if abs(value) < 1 else 2
 
 
 def check_limits(
@@ -97,14 +101,9 @@ def check_limits(
 
 def _broken(limit: Limit, figure: Figure, history: History) -> Anomaly:
     # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
-    decimals = next(
-        (
-            n
-            for n in range(4 if figure.value < 1 else 2, 9)
-            if not limit.allows(round(figure.value, n))
-        ),
-        9,
-    )
+    decimals = _decimals_for(figure.value)
+    while limit.allows(round(figure.value, decimals)):
+        decimals += 1
     anomaly = Anomaly(
         LIMIT_EXCEEDED,
         f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"

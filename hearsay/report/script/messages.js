@@ -22,6 +22,8 @@ const ROW = 66, TOLD_ROW = 80;
 const HEIGHT = 640, ROW_MIN = BAND + 10;
 /** At most this many other parties, such as services, get a line below the nodes. */
 const SERVICES_MAX = 6;
+/** More messages than this hide each other. If the diagram would begin with more, it shows those of one node. */
+const CROWD = 500;
 /** The number of messages of each kind. */
 const counts = messages.kinds.map(() => 0);
 for (const kind of messages.kind) counts[kind]++;
@@ -111,8 +113,9 @@ function telling(view, bars, began) {
 function lineOf(i, layout) {
   const { view, width } = layout, from = yOf(layout, messages.source[i]), to = yOf(layout, messages.target[i]);
   if (from === null || to === null) return null;
-  // An arrow begins and ends at the edges of the nodes' bars, so that it does not cover them.
-  const edge = Math.sign(to - from) * BAND / 2, hasBar = (/** @type {number} */ name) => (rows.get(name) ?? Infinity) < nodes.length;
+  // An arrow begins and ends at the edges of the nodes' bars, so that it does not cover them, unless bars nearly touch.
+  const edge = layout.apart < 2 * BAND ? 0 : Math.sign(to - from) * BAND / 2;
+  const hasBar = (/** @type {number} */ name) => (rows.get(name) ?? Infinity) < nodes.length;
   const y1 = hasBar(messages.source[i]) ? from + edge : from, y2 = hasBar(messages.target[i]) ? to - edge : to;
   const x1 = view.xOf(messages.departed[i], width), arrived = messages.departed[i] + messages.took[i];
   if (messages.took[i] >= 0) return { x1, y1, x2: view.xOf(arrived, width), y2, arrived: true };
@@ -262,8 +265,9 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
 
 /** @param {HTMLElement} bar */
 function toolbar(bar) {
-  messages.kinds.forEach((kind, place) => {
-    if (!counts[place]) return;
+  for (const kind of messages.isRaft ? messages.kinds : [...messages.kinds].sort()) {
+    const place = messages.kinds.indexOf(kind);
+    if (!counts[place]) continue;
     const label = document.createElement("label"), box = document.createElement("input"), mark = document.createElement("i");
     box.type = "checkbox";
     box.checked = shownKinds[place];
@@ -271,10 +275,23 @@ function toolbar(bar) {
     always(() => { mark.style.background = colourOf(kind); });
     label.append(box, mark, kind);
     bar.append(label);
-  });
+  }
   const choice = /** @type {HTMLSelectElement} */ (document.getElementById("messages-node"));
   choice.append(...parties.map((name) => new Option(name, String(names.indexOf(name)))));
   choice.addEventListener("change", () => { only = Number(choice.value); invalidate(); });
+  // The first view is chosen after all parts of the page have started.
+  queueMicrotask(() => {
+    if (messages.isRaft || visible(closeUp).length <= CROWD) return;
+    only = names.indexOf(suspect());
+    choice.value = String(only);
+  });
+}
+
+/** Return the node that the first anomaly names, or that gave its last answer, or else the first node. */
+function suspect() {
+  const { nodes: blamed = [], culprit = null, evidence = [] } = anomalies[0] ?? {};
+  const trail = ops.texts[ops.trail[rowOf(culprit ?? evidence[evidence.length - 1] ?? -1)]] ?? "";
+  return [...blamed, ...trail.split(/\W/)].find((name) => parties.includes(name)) ?? parties[0];
 }
 
 /** Set up a space-time diagram that shows the interval of `view`. `choose` picks the messages to draw.
@@ -293,7 +310,7 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
     const hasClients = !isNamed || found.some((i) => messages.source[i] === clients || messages.target[i] === clients);
     const apart = Math.max(Math.min(isNamed ? TOLD_ROW : ROW, Math.floor(HEIGHT / parties.length)), ROW_MIN);
     const rowsAt = TOP + bands.height + 4, clientsAt = rowsAt + bars.length * (BAR + 4) + 6;
-    const nodesAt = clientsAt + (hasClients ? apart - BAND / 2 : BAND / 2), bottom = nodesAt + (parties.length - 1) * apart + BAND / 2 + 6;
+    const nodesAt = clientsAt + (hasClients ? Math.max(apart, ROW) - BAND / 2 : BAND / 2), bottom = nodesAt + (parties.length - 1) * apart + BAND / 2 + 6;
     layout = { view, width, anomaly: isNamed ? 0 : picked.anomaly, rows: bars, rowsAt, clientsAt, nodesAt, apart };
     const context = begin(width, bottom + AXIS);
     view.drawTicks(context, width, TOP, bottom, isNamed ? anomalies[0].at : null);

@@ -15,6 +15,7 @@ from hearsay.histories.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, replace_fields
+from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import ReportData
 from hearsay.report.node_logs import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render
@@ -544,6 +545,23 @@ def test_messages_are_told_where_the_pointer_is(show: Show) -> None:
             tab.page.mouse.move(box["x"] + x, box["y"] + 50)  # Between the rows of clients and n0.
             tooltips.add(tab.text("#tip").split("\n")[1] if "\n" in tab.text("#tip") else "")
         assert tooltips == {"", "clients to n0, client"}
+        assert tab.complaints == []
+
+
+def test_crowded_messages_begin_with_one_node_and_services_have_a_line(show: Show) -> None:
+    report = invalid_report()
+    at = anomaly_views(report)[0].span.at  # type: ignore[union-attr]  # It has a time.
+    links = [("n0", "lin-kv", "cas"), *[("n1", "n2", "gossip")] * 600]
+    arrows = tuple(
+        Arrow(departed=at, arrived=None, source=source, target=target, kind=kind, text="{}")
+        for source, target, kind in links
+    )
+    with show(replace(report, messages=Messages(arrows=arrows, remark=""))) as tab:
+        tab.page.locator("#messages").scroll_into_view_if_needed()
+        expect(tab.page.locator("#messages-node")).not_to_have_value("-1")
+        for party, shown in (("all nodes", "601 messages"), ("lin-kv", "1 message ")):
+            tab.page.select_option("#messages-node", label=party)
+            expect(tab.page.locator("#messages-range")).to_contain_text(shown)
         assert tab.complaints == []
 
 
