@@ -84,13 +84,18 @@ def check_limits(
     limits: Sequence[Limit], figures: Mapping[str, Figure], history: History
 ) -> Verdict:
     """Return whether the ``figures`` of ``history`` keep to ``limits``, if they were measured."""
-    broken = [
-        _broken(limit, figures[limit.figure], history)
+    broken = {
+        limit.figure: _describe_excess(limit, figures[limit.figure])
         for limit in limits
         if limit.figure in figures and not limit.allows(figures[limit.figure].value)
-    ]
-    if broken:
-        return Invalid(tuple(broken))
+    }
+    found = []
+    if too_few := broken.pop(AVAILABILITY, ""):
+        found.append(with_unanswered(Anomaly(LIMIT_EXCEEDED, f"{too_few}."), history))
+    if broken:  # One anomaly for all, since a summary shows only the first.
+        found.append(Anomaly(LIMIT_EXCEEDED, "; ".join(broken.values())))
+    if found:
+        return Invalid(tuple(found))
     for limit in limits:
         if limit.figure not in figures:
             detail = f"{limit.figure} was not measured, so --option {limit.option} is undecided"
@@ -99,15 +104,13 @@ def check_limits(
     return Valid(Observations(used=len(limits), what="figures"), f"within {kept}")
 
 
-def _broken(limit: Limit, figure: Figure, history: History) -> Anomaly:
+def _describe_excess(limit: Limit, figure: Figure) -> str:
     # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
     decimals = _decimals_for(figure.value)
     while limit.allows(round(figure.value, decimals)):
         decimals += 1
-    anomaly = Anomaly(
-        LIMIT_EXCEEDED,
+    return (
         f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"
         f" {'below' if limit.is_floor else 'above'} the limit of"
-        f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option}).",
+        f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option})"
     )
-    return with_unanswered(anomaly, history) if figure.name == AVAILABILITY else anomaly

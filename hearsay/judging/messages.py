@@ -81,7 +81,7 @@ def recorded(path: Path, moments: Sequence[int]) -> Messages:
     Raises:
         HistoryError: The file cannot be read, or is malformed.
     """
-    remark = "A dashed line that ends in a cross is a message that was lost."
+    remark = "A dashed line with a cross is a message that was lost, or under way at the end."
     if path.stat().st_size >= FILE_BYTES_MAX:
         remark += f" The record is full at {FILE_BYTES_MAX >> 20} MiB; later messages are missing."
     return nearest(map(_arrow, read_messages(path)), moments, remark)

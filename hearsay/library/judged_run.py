@@ -80,8 +80,7 @@ class JudgedRun(Judgement):
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""
         # That a part of the run exceeds a limit on the whole would explain nothing.
-        is_about_whole = (one.kind == LIMIT_EXCEEDED and not one.evidence for one in self.anomalies)
-        if all(is_about_whole) or self.path is None:
+        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.path is None:
             return []
         store = self.path.parents[1]
         name = str(self.path.relative_to(store))

@@ -1,6 +1,6 @@
 // The space-time diagram (Lamport 1978): the messages between clients and nodes around one moment.
 
-import { SHADES, anomalies, answerOf, callOf, completedAt, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
+import { SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
 import { BAND, drawLife, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
@@ -287,11 +287,11 @@ function toolbar(bar) {
   });
 }
 
-/** Return the node that the first anomaly names, or that gave its last answer, or else the first node. */
+/** Return the node that the first anomaly names, or that gave its last answer, or that the first fault hit, or n0. */
 function suspect() {
   const { nodes: blamed = [], culprit = null, evidence = [] } = anomalies[0] ?? {};
   const trail = ops.texts[ops.trail[rowOf(culprit ?? evidence[evidence.length - 1] ?? -1)]] ?? "";
-  return [...blamed, ...trail.split(/\W/)].find((name) => parties.includes(name)) ?? parties[0];
+  return [...blamed, ...trail.split(/\W/), ...faults[0]?.nodes ?? []].find((name) => parties.includes(name)) ?? parties[0];
 }
 
 /** Set up a space-time diagram that shows the interval of `view`. `choose` picks the messages to draw.

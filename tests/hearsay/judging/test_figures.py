@@ -174,13 +174,15 @@ def test_users_workload_is_blamed_for_what_is_no_figure(given: Any) -> None:
         figures_of(history, Wrong(), (), None)
 
 
-def test_figure_just_beyond_its_limit_is_not_rounded_to_it() -> None:
-    limit = Limit(option="a-max", figure="a", bound=30)
-    verdict = check_limits(
-        [limit], {"a": Figure("a", 30.0004)}, hearsay.check(WRITE_AND_READ).history
-    )
+def test_all_exceeded_limits_are_named_at_once_and_not_rounded_away() -> None:
+    figures = {"a": Figure("a", 30.0004), "b": Figure("b", 30), "c": Figure("c", 1200, "ms")}
+    limits = [Limit(option=f"{name}-max", figure=name, bound=30) for name in figures]
+    verdict = check_limits(limits, figures, hearsay.check(WRITE_AND_READ).history)
     assert isinstance(verdict, Invalid)
-    assert "a is 30.0004, above the limit of 30 " in verdict.anomalies[0].explanation
+    assert verdict.anomalies[0].explanation == (
+        "a is 30.0004, above the limit of 30 (--option a-max);"
+        " c is 1,200 ms, above the limit of 30 ms (--option c-max)"
+    )
 
 
 def test_lines_fit_80_columns_and_split_no_figure() -> None:
