@@ -29,7 +29,7 @@ from hearsay.nemesis.globs import is_glob
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import NETWORKS, refuse_message_limit, read_options, settings_in
+from hearsay.runs.resolve import NETWORKS, read_options, refuse_message_limit, settings_in
 from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
