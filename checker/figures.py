@@ -58,7 +58,7 @@ NO_FIGURES: Final[Mapping[str, Figure]] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Limit:
+class FigureLimit:
     """The most that a figure may be, or the least if ``is_floor``; ``option`` has set it."""
 
     option: str
@@ -81,7 +81,7 @@ def _decimals_for(value: float) -> int:
 
 
 def check_limits(
-    limits: Sequence[Limit], figures: Mapping[str, Figure], history: History
+    limits: Sequence[FigureLimit], figures: Mapping[str, Figure], history: History
 ) -> Verdict:
     """Return whether the ``figures`` of ``history`` keep to ``limits``, if they were measured."""
     broken = {
@@ -104,7 +104,7 @@ def check_limits(
     return Valid(Observations(used=len(limits), what="figures"), f"within {kept}")
 
 
-def _describe_excess(limit: Limit, figure: Figure) -> str:
+def _describe_excess(limit: FigureLimit, figure: Figure) -> str:
     # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
     decimals = _decimals_for(figure.value)
     while limit.allows(round(figure.value, decimals)):

@@ -151,7 +151,7 @@ class Workload:
         return ()
 
     def figures(self, history: History) -> Iterable[Figure]:
-        """Return what it ``measures`` in a history; these figures are shown with the verdict."""
+        """Return the figures to show with the verdict; asked only if there are ``measures``."""
         del history
         return ()
 

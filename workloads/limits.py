@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, Limit
+from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, FigureLimit
 from hearsay.workloads.base import Workload
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.options import NUMBER_MAX, Option, Setting
@@ -43,10 +43,10 @@ def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
     return tuple(option for _, option in _options(chosen))
 
 
-def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[Limit, ...]:
+def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[FigureLimit, ...]:
     """Return the limits that ``settings`` set.  Raises BadOption if one is out of range."""
     return tuple(
-        Limit(
+        FigureLimit(
             option=option.name,
             figure=figure,
             bound=option.parse(settings[option.name]),

@@ -11,7 +11,7 @@ import msgspec
 
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
-from hearsay.checker.figures import Limit
+from hearsay.checker.figures import FigureLimit
 from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
@@ -126,7 +126,7 @@ class CheckSpec:
     initial: Contents = None
     is_initial_unknown: bool = False
     workload: Workload | None = None
-    limits: tuple[Limit, ...] = ()
+    limits: tuple[FigureLimit, ...] = ()
 
     @property
     def own_model(self) -> Model[Any] | None:

@@ -12,7 +12,7 @@ from hearsay.checker.figures import (
     AVAILABILITY,
     MSGS_PER_OP,
     Figure,
-    Limit,
+    FigureLimit,
     check_limits,
 )
 from hearsay.checker.functions import PATIENCE_PER_OP_S, PATIENCE_S
@@ -35,7 +35,7 @@ FIGURES_MAX: Final = 100
 def figures_of(
     history: History,
     chosen: Workload | None,
-    limits: Sequence[Limit],
+    limits: Sequence[FigureLimit],
     counts: MessageCounts | None,
 ) -> dict[str, Figure]:
     """Return the figures of a history by name: those of its messages, and its workload's.
@@ -62,7 +62,7 @@ def figures_of(
 
 
 def judge_limits(
-    limits: Sequence[Limit], figures: Mapping[str, Figure], history: History
+    limits: Sequence[FigureLimit], figures: Mapping[str, Figure], history: History
 ) -> dict[str, Verdict]:
     """Return the verdict on ``limits`` under its name; nothing if there are none."""
     return {LIMITS: check_limits(limits, figures, history)} if limits else {}

@@ -9,7 +9,12 @@ from heapq import nsmallest
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.cluster.messages import FILE_BYTES_MAX, Message, is_client, read_messages
+from hearsay.histories.cluster.messages import (
+    FILE_BYTES_MAX,
+    RecordedMessage,
+    is_client,
+    read_messages,
+)
 
 CLIENTS: Final = "clients"
 KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
@@ -87,7 +92,7 @@ def recorded(path: Path, moments: Sequence[int]) -> Messages:
     return nearest(map(_arrow, read_messages(path)), moments, remark)
 
 
-def _arrow(message: Message) -> Arrow:
+def _arrow(message: RecordedMessage) -> Arrow:
     source, target, text = message.source, message.target, message.body
     if is_client(source):
         source, text = CLIENTS, f"{source}: {text}"

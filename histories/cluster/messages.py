@@ -1,7 +1,7 @@
 """The record of the messages that nodes, services and clients send each other.
 
-A run's ``messages.jsonl`` has one ``Message`` on each line, in the order in which their fates
-became known.  Its last line has the ``MessageCounts``.
+A run's ``messages.jsonl`` has one ``RecordedMessage`` on each line, in the order in which their
+fates became known.  Its last line has the ``MessageCounts``.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _COUNTS_BYTES_MAX: Final = 256
 _CLIENT: Final = re.compile(r"c\d+|clients")
 
 
-class Message(Struct, frozen=True, array_like=True):
+class RecordedMessage(Struct, frozen=True, array_like=True):
     """One message; times are nanoseconds on the journal's clock.
 
     Attributes:
@@ -87,13 +87,13 @@ class MessageWriter:
         kind: str,
         body: bytes,
     ) -> None:
-        """Record a message, once its fate is known; see ``Message``.  This never raises."""
+        """Record a message, once its fate is known; see ``RecordedMessage``.  This never raises."""
         self._in_all += 1
         self._between_servers += not (is_client(source) or is_client(target))
         if self._room <= 0:
             return
         text = body[:BODY_BYTES_MAX].decode(errors="replace") + "…" * (len(body) > BODY_BYTES_MAX)
-        message = Message(departed, arrived, source, target, kind[:BODY_BYTES_MAX], text)
+        message = RecordedMessage(departed, arrived, source, target, kind[:BODY_BYTES_MAX], text)
         try:
             self._room -= self._file.write(msgspec.json.encode(message) + b"\n")
         except OSError as error:
@@ -120,14 +120,14 @@ class MessageWriter:
         self.close()
 
 
-def read_messages(path: Path) -> Iterator[Message]:
+def read_messages(path: Path) -> Iterator[RecordedMessage]:
     """Yield the messages in a file; a torn last line is left out.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
         MalformedHistory: A finished line is not a message.
     """
-    decoder: msgspec.json.Decoder[Message] = msgspec.json.Decoder(Message)
+    decoder: msgspec.json.Decoder[RecordedMessage] = msgspec.json.Decoder(RecordedMessage)
     for number, line in numbered_lines(path):
         if line.endswith(b"\n") and not line.startswith(b"{"):
             yield decoded(decoder.decode, line, str(path), number)

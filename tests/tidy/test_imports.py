@@ -85,7 +85,8 @@ PURE = (
     "hearsay.seeds",
 )
 IMPURE = (
-    *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", RUNTIME, PROCESSES),
+    *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages"),
+    *(RUNTIME, PROCESSES),
     *(f"{NEMESIS}.layer", f"{NEMESIS}.proxy", f"{NEMESIS}.switch.control"),
 )
 # These otherwise pure modules may import modules by name, or read a file that the caller names.

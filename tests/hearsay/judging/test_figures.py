@@ -11,7 +11,7 @@ import pytest
 
 import hearsay
 from hearsay import BadInput, Figure, History, Workload
-from hearsay.checker.figures import Limit, check_limits
+from hearsay.checker.figures import FigureLimit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
@@ -176,7 +176,7 @@ def test_users_workload_is_blamed_for_what_is_no_figure(given: Any) -> None:
 
 def test_all_exceeded_limits_are_named_at_once_and_not_rounded_away() -> None:
     figures = {"a": Figure("a", 30.0004), "b": Figure("b", 30), "c": Figure("c", 1200, "ms")}
-    limits = [Limit(option=f"{name}-max", figure=name, bound=30) for name in figures]
+    limits = [FigureLimit(option=f"{name}-max", figure=name, bound=30) for name in figures]
     verdict = check_limits(limits, figures, hearsay.check(WRITE_AND_READ).history)
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
