@@ -13,9 +13,10 @@ A log's committed offset tells a new consumer where to resume.  These are the ru
 2.  It is not below an offset that the same node has listed before (nonmonotonic-commit), or whose
     commit the same node has acknowledged (lost-commit).
 
-    A commit may overwrite a higher one.  So a lower answer is wrong only if every commit that it
-    may stem from was acknowledged, by the same node, before the higher one began.  Commits at
-    different nodes count as unordered, as they may be in a sequentially consistent store.
+    A commit may overwrite a higher one, and gossip may then raise it part of the way.  So a lower
+    answer is wrong only if the node acknowledged, before the higher commit began, every commit that
+    the answer may stem from and every still lower one that it was asked for.  Commits at different
+    nodes count as unordered, as they may be in a sequentially consistent store.
     One of several nodes may lag behind a commit that it has passed on, so there only its final
     answer must show the commit.  A lone node must show it at once.
 
@@ -56,6 +57,11 @@ class _Log:
     commits: dict[int, list[Op]] = field(default_factory=lambda: defaultdict(list))
     acknowledged: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
     listed: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
+
+    def begun(self, listed: _Offset) -> Iterator[_Offset]:
+        """Yield the commits that began before an answer came."""
+        for offset, commits in self.commits.items():
+            yield from (_Offset(op, offset) for op in commits if not precedes(listed.op, op))
 
     def origins(self, listed: _Offset) -> list[Op]:
         """Return the commits from which an answer may stem."""
@@ -132,14 +138,8 @@ def _node(op: Op) -> Hashable:
 
 
 def _uncommitted(log: _Log, answer: _Offset) -> Anomaly:
-    begun = (
-        _Offset(op, offset)
-        for offset, ops in log.commits.items()
-        for op in ops
-        if not precedes(answer.op, op)
-    )
     text = f"{_listing(log, answer.op, answer.offset)}, which nobody had committed"
-    highest = max(begun, key=lambda commit: commit.offset, default=None)
+    highest = max(log.begun(answer), key=lambda commit: commit.offset, default=None)
     if highest is None:
         return anomaly("uncommitted-offset", _SOURCE, (answer.op,), text)
     text += f"; the highest commit so far was of offset {highest.offset}"
@@ -150,14 +150,16 @@ def _regression(
     log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
 ) -> Anomaly | None:
     """Report if ``answer`` is unlawfully below an earlier commit or answer of its node."""
-    origins = log.origins(answer)
+    node = _node(answer.op)
+    lower = [op for op, offset in log.begun(answer) if offset < answer.offset and _node(op) == node]
+    lower += log.origins(answer)
     for earlier, is_commit in ((acknowledged, True), (listed, False)):
         for higher in reversed(earlier):
             if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
                 continue
             later = [higher.op] if is_commit else log.origins(higher)
             # An earlier answer that stems from no commit meant "none yet".
-            if later and all(_is_before(old, new) for old in origins for new in later):
+            if later and all(_is_before(old, new) for old in lower for new in later):
                 kind, did = _LOST if is_commit else _WENT_BACK
                 text = (
                     f"{_listing(log, answer.op, 'nothing' if answer.offset < 0 else answer.offset)}"

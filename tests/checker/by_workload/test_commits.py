@@ -74,6 +74,7 @@ LAWFUL = {
     "none yet": "a list x nil, a list x 1, a list x 0, a list x -1, a commit x 1",
     "the offset after it": "a commit x 5, a list x 6",
     "overwritten": "a commit x 5, a list x 5, a commit x 3, a list x 3",
+    "overwritten, then raised by gossip": "a commit x 5, a commit x 8, a commit x 2, a list x 5",
     "the maximum": "a commit x 5, a commit x 3, a list x 5",
     "a commit that arrives late": "a commit x 3 ?, a commit x 5, a list x 5, a list x 3",
     "a commit that never arrives": "a commit x 3, a commit x 5 ?, a list x 3",
