@@ -13,8 +13,8 @@ class GCounter(Node):
         return {"value": self.read("seq-kv", "counter") or 0}
 
     def catch_up(self):
-        """Write something new: seq-kv may show a node any past that follows its last write."""
-        self.call("seq-kv", type="write", key=self.name, value=self.calls)
+        """Change something: seq-kv may show a node any past that follows its last change."""
+        self.update("seq-kv", self.name, lambda reads: reads + 1)
 
 
 if __name__ == "__main__":

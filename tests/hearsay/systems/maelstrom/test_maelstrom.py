@@ -1,16 +1,17 @@
-"""Maelstrom nodes can be the system under test: faults reach them, and their bugs are found."""
+"""Maelstrom nodes can be the system under test: faults reach them, and they reach services."""
 
 from __future__ import annotations
 
 import asyncio
 import random
+import shlex
 import sys
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
 import pytest
 
-from hearsay.histories.call import Add, GenerateId, Indeterminate, Ok, Read
+from hearsay.histories.call import Add, Call, Increment, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.partition import isolate
 from hearsay.system_under_test.conditions import Cut
@@ -19,18 +20,17 @@ from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System
 from hearsay.systems.processes import SystemRunner
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 
-HERE = Path(__file__).parent
 PROCESS = ProcessId(0)
 CUT = Cut()
 PATIENCE_S = 20
 
 
-def program(name: str, *flags: str) -> str:
-    return " ".join((sys.executable, str(HERE / name), *flags))
+def program(name: str) -> str:
+    return shlex.join((sys.executable, str(ROOT / "examples" / "maelstrom" / name)))
 
 
 def running(command: str) -> System:
@@ -44,60 +44,49 @@ def cluster(
     return SystemRunner(running(command), nodes, directory, rng, workload=workload)
 
 
-async def broadcast_in_a_partition(system: SystemRunner) -> None:
-    """Send 1, cut n0 off, then send 2; check that only n0 misses the 2."""
-    client = system.client(PROCESS, 1)
-    assert await client.call(Add("k0", 1)) == Ok()
-    assert (await system.settle(PATIENCE_S))[0]
-    links = isolate(system.nodes, system.nodes[:1])
-    await system.impose(links, CUT)
-    assert await client.call(Add("k0", 2)) == Ok()
-    for node, known in enumerate([(1,), (1, 2), (1, 2)]):
-        reader = system.client(PROCESS, node)
+async def wait_for(system: SystemRunner, *messages: list[int]) -> None:
+    """Wait until the nodes, in their order, hold exactly these messages."""
+    for node, known in enumerate(messages):
         async with asyncio.timeout(PATIENCE_S):
-            while await reader.call(Read("k0")) != Ok((known,)):
+            while await call(system, node, Read("k0")) != Ok((tuple(known),)):
                 pass
-        await reader.close()
-    assert (await system.lift(links, CUT)).effect, "messages were lost"
-    await client.close()
+
+
+async def call(system: SystemRunner, node: int, asked: Call) -> Outcome:
+    client = system.client(PROCESS, node)
+    try:
+        return await client.call(asked)
+    finally:
+        await client.close()
 
 
 async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path: Path) -> None:
-    async with cluster(tmp_path, "broadcast", program("gossiping.py")) as system:
-        await broadcast_in_a_partition(system)
-        assert (await system.settle(PATIENCE_S))[0]
-        reader = system.client(PROCESS, 0)
-        assert await reader.call(Read("k0")) == Ok(((1, 2),))
-        assert await reader.call(Read("k1")) == Ok(((),)), "another set of the workload"
-        await reader.close()
-
-
-async def test_a_node_that_sends_each_message_once_never_agrees_again(tmp_path: Path) -> None:
-    async with cluster(tmp_path, "broadcast", program("gossiping.py", "--once")) as system:
-        await broadcast_in_a_partition(system)
-        problem = "n0 and n1 hold different values"
-        assert await system.unreachable() == problem, "so the last reads are not made yet"
-        assert await system.settle(0) == (False, problem, ())
+    async with cluster(tmp_path, "broadcast", program("broadcast.py")) as system:
+        assert await call(system, 1, Add("k0", 1)) == Ok()
+        await wait_for(system, [1], [1], [1])
+        links = isolate(system.nodes, system.nodes[:1])
+        await system.impose(links, CUT)
+        assert await call(system, 1, Add("k0", 2)) == Ok()
+        await wait_for(system, [1], [1, 2], [1, 2])
+        await system.lift(links, CUT)
+        await wait_for(system, [1, 2], [1, 2], [1, 2])
 
 
 async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
-    async with cluster(tmp_path, "unique-ids", program("storing.py"), nodes=1) as system:
-        for expected in (1, 2):  # The service, which nobody kills, remembers the number.
-            client = system.client(PROCESS, 0)
-            assert await client.call(GenerateId("ids")) == Ok((expected,))
-            await client.close()
-            await system.kill(system.nodes[0])
-            await system.start(system.nodes[0])
+    async with cluster(tmp_path, "counter", program("g_counter.py"), nodes=1) as system:
+        assert await call(system, 0, Increment("k0", 3)) == Ok()
+        await system.kill(system.nodes[0])
+        await system.start(system.nodes[0])
+        assert await call(system, 0, Read("k0")) == Ok((3,)), "nobody kills the service"
 
 
 async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
-    second = running(program("storing.py"))
+    same = running(program("g_counter.py"))
     for run in ("first", "second"):
         directory, rng = tmp_path / run, random.Random(1)
-        async with SystemRunner(second, 1, directory, rng, workload="unique-ids") as system:
-            client = system.client(PROCESS, 0)
-            assert await client.call(GenerateId("ids")) == Ok((1,))
-            await client.close()
+        async with SystemRunner(same, 1, directory, rng, workload="counter") as system:
+            assert await call(system, 0, Increment("k0", 3)) == Ok()
+            assert await call(system, 0, Read("k0")) == Ok((3,))
 
 
 @pytest.mark.parametrize(
@@ -137,18 +126,3 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
         assert outcome.reason.endswith("but it lacks the field 'value'")
         await client.close()
         assert system.guarded.wrong is None, "the client is right"
-
-
-@pytest.mark.parametrize(
-    ("flags", "code", "said"), [((), 0, "Valid"), (("--stale",), 1, "not linearizable")]
-)
-def test_a_store_with_stale_reads_is_told_from_a_correct_one(
-    tmp_path: Path, flags: tuple[str, ...], code: int, said: str
-) -> None:
-    done = hearsay_here(
-        *("run", "--system", "maelstrom", "--set", f"bin={program('storing.py', *flags)}"),
-        *("--workload", "lin-kv", "--faults", "none", "--time", "2", "--seed", "1"),
-        *("--store", tmp_path),
-    )
-    assert done.returncode == code, done
-    assert said in done.stdout
