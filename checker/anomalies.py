@@ -92,6 +92,7 @@ _OBJECTS: Final = {
     "malformed-answer": "an answer must have the form that the system's protocol prescribes",
     "no-final-answer": "once every fault is healed, every node must answer a read",
     "own-write-missed": "a transaction must see its own writes",
+    "never-replicated": "a write that one node has acknowledged must reach the others",
     "no-echo": "without a fault, every echo must be answered",
     "wrong-echo": "an echo must return what was sent",
     "lost-entry": "an entry whose append was acknowledged must stay in the log",

@@ -32,7 +32,7 @@ class ListAppend(TxnWorkload):
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (TransactionChecker("append"), *self.own_checkers)
+        return (TransactionChecker("append"), *self.sanity_checkers)
 
     @property
     def spoilt_percent(self) -> int:

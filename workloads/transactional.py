@@ -14,6 +14,7 @@ from typing import Final, Literal
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.own_writes import OwnWritesChecker
+from hearsay.checker.by_workload.replication import ReplicationChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
@@ -70,14 +71,14 @@ class TxnWorkload(Workload):
         "whole: the history has every write; partial: it lacks some, so reads may return unknown"
         " values (only in the workload wr)",
     )
-    own_writes: Literal["by-model", "always"] = option(
-        "by-model", "when a transaction must see its own writes: as its model says, or always"
+    demands: Literal["model", "sanity"] = option(
+        "model", "sanity: at any model, transactions see their own writes and nodes share theirs"
     )
 
     @property
-    def own_checkers(self) -> tuple[Checker, ...]:
+    def sanity_checkers(self) -> tuple[Checker, ...]:
         """Return the checkers that judge beside that of the consistency model."""
-        return (OwnWritesChecker(),) if self.own_writes == "always" else ()
+        return (OwnWritesChecker(), ReplicationChecker()) if self.demands == "sanity" else ()
 
     def write(self, key: str, value: int) -> Micro:
         """Return a step that writes ``value``, which is unique for ``key``."""

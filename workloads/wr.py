@@ -33,7 +33,7 @@ class WriteRead(TxnWorkload):
     @property
     def checkers(self) -> Sequence[Checker]:
         kind = "rw-register" if self.history is Extent.PARTIAL else "wr"
-        return (TransactionChecker(kind), *self.own_checkers)
+        return (TransactionChecker(kind), *self.sanity_checkers)
 
     def write(self, key: str, value: int) -> Micro:
         return Write(key, value)

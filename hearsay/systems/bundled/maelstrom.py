@@ -167,8 +167,8 @@ class Maelstrom(System):
         **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
         # A client crashes after 25 calls, and a new one resumes from the committed offsets.
         "kafka": {"offsets": "committed", "reconnect-ops": 25, "quiet-ms": 10_000},
-        "append": {"own-writes": "always"},
-        "wr": {"own-writes": "always"},
+        "append": {"demands": "sanity"},
+        "wr": {"demands": "sanity"},
     }
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""

@@ -11,7 +11,9 @@ from hearsay.checker.answers import MalformedAnswer, check_answers
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, combine
 from hearsay.histories.call import Add, Append, Call, GenerateId, Ok, Outcome, Read, Txn, Write
+from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
+from hearsay.histories.op import Nanos, replace_fields
 from hearsay.judging.asked import checkers_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options
@@ -136,6 +138,20 @@ def test_a_list_must_have_its_transactions_own_append() -> None:
     text = "0: txn {{ append x 1 }}: ok [0, 1] & 0: txn {{ append x 2; read x }} -> {} [2, 3]"
     assert found(options, text.format("[1]")) == {"own-write-missed"}
     assert not found(options, text.format("[1, 2]"))
+
+
+@pytest.mark.parametrize(("last", "kind"), [(2, Invalid), (1, Valid)])
+def test_nodes_must_share_some_write(last: int, kind: type) -> None:
+    parsed = parse_history(f"""
+        0: txn {{ write x 1 }}: ok [0, 1]
+        1: txn {{ write x 2 }}: ok [0, 1]
+        0: txn {{ read x }} -> 1 [8, 9]
+        1: txn {{ read x }} -> {last} [8, 9]
+    """)
+    ops = tuple(replace_fields(op, node=f"n{op.process}") for op in parsed)
+    checkers = checkers_of(options_of("txn-rw-register", consistency_model="read-committed"))
+    checker = next(each for each in checkers if each.name == "replication")
+    assert isinstance(checker.check(History(ops, last_reads_from=Nanos(8)), Budget()), kind)
 
 
 def test_every_echo_must_be_answered() -> None:
