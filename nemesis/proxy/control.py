@@ -85,6 +85,7 @@ class ProxyLayer(LinkLayer):
         super().__init__((*self._nodes, CLIENTS), rng)
         self._proxies: dict[tuple[Link, str], Proxy] = {}
         self._shared: dict[tuple[str, str], Listener] = {}
+        self._first_service = services[0]
         self._opener = opener
         try:
             for service in services:
@@ -208,10 +209,9 @@ class ProxyLayer(LinkLayer):
             proxy.close()
 
     def _proxy(self, link: Link, service: str | None) -> Proxy:
-        for (known, its_service), proxy in self._proxies.items():
-            if known == link and service in (None, its_service):
-                return proxy
-        raise UnknownNode(f"there is no proxy from {link.source} to {link.target}")
+        if (proxy := self._proxies.get((link, service or self._first_service))) is None:
+            raise UnknownNode(f"there is no proxy from {link.source} to {link.target}")
+        return proxy
 
     def _toward(self, node: str, service: str | None = None) -> list[Proxy]:
         if node not in self._nodes:

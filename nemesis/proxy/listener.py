@@ -38,7 +38,8 @@ class Listener:
         try:
             self._socket = socket.create_server((LOOPBACK, 0), backlog=_BACKLOG)
         except OSError as error:
-            raise ProxyUnavailable(f"cannot open a port for {purpose}: {error}") from error
+            hint = f"; raise 'ulimit -n', or {USE_HOSTS}" if error.errno == errno.EMFILE else ""
+            raise ProxyUnavailable(f"cannot open a port for {purpose}: {error}{hint}") from error
         self._socket.setblocking(False)
         self.address: Final[Address] = self._socket.getsockname()
         self._loop.add_reader(self._socket, self.accept)
