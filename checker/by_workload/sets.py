@@ -17,11 +17,10 @@ from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
-from hearsay.histories.quantities import format_count
+from hearsay.histories.quantities import by_number, format_count, list_names
 from hearsay.histories.values import quick_identity
 
 _SOURCE: Final = "Jepsen, set-full"
-_NODES_MAX: Final = 5
 """The most nodes that a headline names."""
 _TERMS: Final = Terms.alike(_SOURCE, "added", "unexpected-element")
 
@@ -172,10 +171,8 @@ class _Set:
         headline = f"Lost element of {key}: {value} had been added, but went missing for good"
         lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
         if lacking and (self.was_quiet or len(lacking) < len(self.finals)):
-            lacking.sort(key=lambda node: (len(node), node))
-            more = f" and {len(lacking) - _NODES_MAX} more" if len(lacking) > _NODES_MAX else ""
-            headline += f" at {', '.join(lacking[:_NODES_MAX])}{more}"
-            end += f"; in the end it is missing at {', '.join(lacking)}"
+            headline += f" at {list_names(lacking)}"
+            end += f"; in the end it is missing at {', '.join(sorted(lacking, key=by_number))}"
         return self._missing("lost-element", element, read, end, headline)
 
     def stale(self, element: _Element, read: Op) -> Anomaly:

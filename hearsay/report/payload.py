@@ -22,6 +22,7 @@ from hearsay.histories.columns import Columns, outcome_number
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.quantities import by_number
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
 from hearsay.nemesis.kinds import meaning_of
 from hearsay.nemesis.partition import abridge_cuts, condition_in, cuts_in, describe_silence
@@ -303,7 +304,7 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
         {
             "number": number,
             "kind": shorten(fault.kind),
-            "nodes": [shorten(node) for node in fault.nodes],
+            "nodes": [shorten(node) for node in sorted(fault.nodes, key=by_number)],
             "detail": shorten(abridge_cuts(fault.detail)),
             "meaning": describe_silence(cuts) if cuts and not how else meaning_of(fault.kind),
             "began": int(fault.began),

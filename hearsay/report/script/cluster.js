@@ -36,7 +36,7 @@ const cuts = new Map(nodes.map((node) => [node.name, cutsOf(node)]));
 function cutOffAt(node, time) {
   const now = (cuts.get(node.name) ?? []).filter(({ fault }) => fault.began <= time && time < fault.ended);
   const silent = new Set(now.flatMap((one) => one.silent)), deaf = new Set(now.flatMap((one) => one.deaf));
-  const others = [...new Set([...silent, ...deaf])].sort();
+  const others = [...new Set([...silent, ...deaf])].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
   /** @type {[string, string[]][]} */
   const told = [["cut off from", others.filter((other) => silent.has(other) && deaf.has(other))],
     ["does not hear", others.filter((other) => !deaf.has(other))], ["not heard by", others.filter((other) => !silent.has(other))]];

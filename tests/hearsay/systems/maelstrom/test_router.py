@@ -152,3 +152,12 @@ async def test_undeliverable_line_is_named(tmp_path: Path, line: bytes, said: st
         cluster.router.parse(b'{"id": 4, "src": "c1", "dest": "seq-kv", "body":  {} }\r')
         with pytest.raises(BadMessage, match=said):
             cluster.router.parse(line)
+
+
+@pytest.mark.parametrize(("condition", "counts"), [(Cut(), True), (Lossy(1.0, 0, 0), False)])
+async def test_only_a_cut_counts_without_traffic(
+    tmp_path: Path, condition: Condition, *, counts: bool
+) -> None:
+    with cluster_in(tmp_path) as cluster:
+        await cluster.router.impose(N0_TO_N1, condition)
+        assert (await cluster.router.lift(N0_TO_N1, condition)).effect is counts
