@@ -43,7 +43,7 @@ def stored(folder: Path, limit: Setting | None = None) -> RunDirectory:
     with JournalWriter(
         run.journal, Opened(workload="register", options=options.workload_options)
     ) as journal:
-        calls = [
+        calls: list[tuple[Any, Any]] = [
             (Write("x", 1), Ok()),
             *[(Read("x"), Ok((1,)))] * 2,
             (Read("x"), Indeterminate("?")),
