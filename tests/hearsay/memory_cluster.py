@@ -141,6 +141,8 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
     settings = {
         option.name: _setting(rng, option) for option in options(workload) if rng.random() < 0.5
     }
+    for demands_answers in ("unanswered", "quiet-ms"):  # This cluster may leave any call open.
+        settings.pop(demands_answers, None)
     condition = rng.choice((None, None, None, *DECIDED_FAST))
     may_be_stale = settings.get("consistency") == "eventual"
     run_options = RunOptions(
