@@ -107,20 +107,23 @@ class AbortsLongTransactions(Registers):
 
 
 class NeedsALeader(Registers):
-    """The first node answers all clients, so the others are unavailable in a partition."""
+    """The first node answers all clients, so the others' clients wait for a partition to end."""
 
     def handle(self, request):
         if request["type"] == "txn" and self.name != self.nodes[0]:
-            self.send(self.nodes[0], type="forward", request=request)
+            self.learn({"request": request})
         else:
             super().handle(request)
 
-    def on_forward(self, request):
-        self.handle(request["request"])
+    def apply(self, fact):
+        if "request" not in fact:
+            super().apply(fact)
+        elif self.name == self.nodes[0]:
+            self.handle(fact["request"])
 
 
 class CommitsFirstWrites(Registers):
-    """Others see the first value that a transaction wrote to a key, not the last."""
+    """The first value that a transaction wrote to a key stays, not the last."""
 
     def on_txn(self, request):
         answer = super().on_txn(request)

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.checker.figures import AVAILABILITY
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
@@ -33,7 +34,7 @@ from hearsay.runs.schedule_file import load_schedule
 from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
 from hearsay.system_under_test import names
-from hearsay.system_under_test.names import MS
+from hearsay.system_under_test.names import MS, SECOND
 from hearsay.systems.file import load_catalogue
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
@@ -84,7 +85,7 @@ def plan_faults(
             tuple(chain.from_iterable(named)),
             nodes,
             until,
-            pace=pace,
+            pace=pace or _pace(options),
             leader_first=leader_first,
             at_once=at_once,
             at_events=options.at_events,
@@ -96,6 +97,21 @@ def plan_faults(
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadInput(f"--faults: {error}") from error
     return planned
+
+
+def _pace(options: RunOptions) -> Pace:
+    """Return the usual pace, or a slower one if the run requires availability.
+
+    Its faults must outlast the time-out: else a node that just waits for their end is available.
+    """
+    usual, least_ns = Pace(), options.operation_timeout_ms * MS + SECOND
+    if AVAILABILITY not in options.workload_options or least_ns <= usual.duration_min_ns:
+        return usual
+    return Pace(
+        duration_min_ns=least_ns,
+        duration_max_ns=least_ns + usual.duration_max_ns - usual.duration_min_ns,
+        interval_ns=least_ns + usual.recovery_ns,
+    )
 
 
 def left_out(options: RunOptions) -> list[str]:

@@ -85,3 +85,13 @@ def test_the_repeat_command_makes_the_same_run(typed: dict[str, Any]) -> None:
     assert options_of(**again) == options
     assert typed.get("workload", "lin-kv") in words
     assert words.count("--option") == len(typed.get("options", ()))
+
+
+@pytest.mark.parametrize(("options", "outlasts"), [({"availability": "total"}, True), ({}, False)])
+def test_faults_outlast_the_time_out_if_availability_is_required(
+    options: dict[str, str], outlasts: bool
+) -> None:
+    run = options_of(faults="partition", time=20, options=options)
+    lengths = [step.duration_ns / 1e6 for step in plan_faults(run).steps[:-1]]
+    assert len(lengths) >= 2
+    assert {length > run.operation_timeout_ms for length in lengths} == {outlasts}
