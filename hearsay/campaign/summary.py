@@ -299,6 +299,7 @@ def _place(task: Task) -> tuple[str, ...]:
     if task.live:
         chosen = structs.asdict(RunOptions(seed=task.seed, **task.given))
     workload, nodes = (str(chosen.get(name) or "drawn") for name in ("workload", "nodes"))
+    workload = chosen.get("workload_alias") or workload
     faults = chosen.get("faults")
     kinds = "drawn" if faults is None else ", ".join(faults) or "none"
     return (world, workload, kinds, nodes, chosen.get("bug") or "")

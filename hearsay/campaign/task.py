@@ -39,9 +39,10 @@ class Task(Struct, frozen=True, kw_only=True):
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
         world = "live" if self.live else "simulated"
-        workload = self.given.get("workload") or ("register" if self.live else "any")
-        others = {name: value for name, value in self.given.items() if name != "workload"}
-        words = [f"{option.name}={text}" for option, text in spell_options(others)]
+        named = self.given.get("workload_alias") or self.given.get("workload")
+        workload = named or ("register" if self.live else "any")
+        spelled = spell_options(self.given)
+        words = [f"{option.name}={text}" for option, text in spelled if option.name != "workload"]
         return " ".join((world, workload, *words, f"seed={self.seed}"))
 
     @property

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Iterator
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, TypeAlias
 
 from hearsay.cli.inspecting.catalogues import print_columns
 from hearsay.driver.user_generator import generator_of
@@ -27,11 +27,14 @@ from hearsay.workloads.catalogue import (
     workload,
 )
 from hearsay.workloads.generators.base import Context, Invoke
+from hearsay.workloads.options import Setting
 from hearsay.workloads.peers import meant_by
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
 SAMPLE: Final = 1000
 """A user's workload is asked for this many calls, to find those that it does not declare."""
+
+_Defaults: TypeAlias = Mapping[str, Mapping[str, Setting]]
 
 
 def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> ExitCode:
@@ -42,7 +45,7 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     Raises:
         BadInput: No workload has that name, or the user's code is wrong.
     """
-    known = _known(system)
+    known, defaults = _known(system)
     if name is not None and names_code(name):
         known = {name: load_workload(name)}
     ours = set(map(stock_name, known))
@@ -51,7 +54,7 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     if name is not None and name not in known:
         if name not in others:
             raise BadInput(not_one_of(name, (*known, *others)))
-        known[name] = _stock(name)
+        known[name] = _stock(name, defaults)
     if as_json:
         shown = (
             [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
@@ -72,22 +75,24 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     return ExitCode.VALID
 
 
-def _known(system: str | None) -> dict[str, Workload]:
+def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
+    """Return the workloads of ``system`` by name, and its ``default_options``."""
     if not system:
-        return dict(WORKLOADS)
+        return dict(WORKLOADS), {}
     from hearsay.systems.file import load_system  # noqa: PLC0415  It is slow to import.
 
-    known = {}
-    for name, each in (workloads_of(load_system(system)) or WORKLOADS).items():
+    known, loaded = {}, load_system(system)
+    defaults = loaded.default_options
+    for name, each in (workloads_of(loaded) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
             raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")
-        known[name] = _stock(name) if isinstance(each, str) else require_complete(each)
-    return known
+        known[name] = _stock(name, defaults) if isinstance(each, str) else require_complete(each)
+    return known, defaults
 
 
-def _stock(name: str) -> Workload:
+def _stock(name: str, defaults: _Defaults) -> Workload:
     peer = meant_by(name, is_foreign=False)
-    return workload(peer.workload, peer.settings)
+    return workload(peer.workload, {**defaults.get(peer.workload, {}), **peer.settings})
 
 
 def _describe(chosen: Workload) -> None:

@@ -44,6 +44,16 @@ def tasks(tmp_path: Path, text: str = GOOD) -> tuple[Task, ...]:
     return tasks_of(read_spec(written(tmp_path, text))[0], first_fresh=1000)
 
 
+def test_a_matrix_takes_maelstroms_spellings(tmp_path: Path) -> None:
+    text = (
+        '[[matrix]]\nworld = "live"\nseeds = "0"\nworkload = "g-counter"\nconcurrency = [4, "2n"]'
+    )
+    assert [task.title for task in tasks(tmp_path, text)] == [
+        "live g-counter concurrency=4 seed=0",
+        "live g-counter nodes=3 concurrency=6 seed=0",
+    ]
+
+
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     assert [task.number for task in made] == list(range(82))
