@@ -34,6 +34,7 @@ from hearsay import (
     System,
     Txn,
     Write,
+    option,
 )
 
 SETS = ("broadcast", "set", "set-full")
@@ -172,7 +173,7 @@ class Maelstrom(System):
     }
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""
-    latency: int = 0  # In milliseconds.
+    latency: int = option(0, "mean milliseconds that a message between servers takes")
     latency_dist: Literal["constant", "uniform", "exponential"] = "constant"
     topology: Literal["grid", "line", "tree", "tree2", "tree3", "tree4", "total"] = "grid"
 
