@@ -66,12 +66,12 @@ if TYPE_CHECKING:
     from hearsay.nemesis.proxy.messages import InnerCall, Multiplexed
     from hearsay.system_under_test.control import Evidence
     from hearsay.systems.interface.fault import fault
+    from hearsay.systems.interface.maelstrom import MaelstromNetwork
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
     from hearsay.systems.interface.steps import STEP_WORKLOADS, Step, in_steps
     from hearsay.systems.interface.system import Client, System
     from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
-    from hearsay.systems.maelstrom.network import MaelstromNetwork
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
     from hearsay.workloads.shapes import Shape
@@ -178,7 +178,7 @@ _MODULES: Final = {
     "systems.interface.steps": "STEP_WORKLOADS Step in_steps",
     "systems.interface.system": "Client System",
     "systems.maelstrom.client": "MaelstromClient MaelstromError",
-    "systems.maelstrom.network": "MaelstromNetwork",
+    "systems.interface.maelstrom": "MaelstromNetwork",
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

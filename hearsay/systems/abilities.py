@@ -43,8 +43,8 @@ from hearsay.system_under_test.names import SECOND
 from hearsay.systems.faults.clock_means import CLOCK_MEANS
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.system import System, knows_leader, overrides
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.stations import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.systems.means import Means
 from hearsay.systems.supervisor.trial import SUPERVISOR

@@ -33,9 +33,9 @@ from hearsay.runs.resolve import NETWORKS, read_options, refuse_message_limit, s
 from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System, overrides
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload

@@ -14,9 +14,9 @@ from hearsay.system_under_test.conditions import CallCondition, Condition, Lossy
 from hearsay.system_under_test.processes.openers import Openers
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.systems.hosts.host import Host
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 
 
 class Network(Protocol):

@@ -40,13 +40,13 @@ from hearsay.systems.faults.operator import Operator
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import HARNESS, on
 from hearsay.systems.hosts.network import Hosts
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.launching import hand_over, process_of, require_launched
 from hearsay.systems.links import Linked
 from hearsay.systems.log_alarms import LogWatch
 from hearsay.systems.logs import LogFollower
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.stations import Stations
 from hearsay.systems.member import Member
 from hearsay.systems.network import Proxies

@@ -16,8 +16,8 @@ from hearsay.histories.cluster.poll import Digest, LogEntry, Status
 from hearsay.nemesis.proxy.messages import Multiplexed
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import Failpoint
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.layer import LinkLayer
 from hearsay.system_under_test.conditions import Condition, Cut, Flapping, fate_of_request
 from hearsay.system_under_test.control import CLIENTS, UNMET, Evidence, Link
-from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.maelstrom.services import MALFORMED, Service, all_services, error
 from hearsay.wall_clock import RunClock
 

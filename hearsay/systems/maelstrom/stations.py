@@ -19,8 +19,8 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
 )
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.router import Router
 from hearsay.systems.maelstrom.station import Station
 from hearsay.wall_clock import RunClock

@@ -7,7 +7,7 @@ import statistics
 
 import pytest
 
-from hearsay.systems.maelstrom.network import LatencyDistribution, MaelstromNetwork, Topology
+from hearsay.systems.interface.maelstrom import LatencyDistribution, MaelstromNetwork, Topology
 
 
 @pytest.mark.parametrize(

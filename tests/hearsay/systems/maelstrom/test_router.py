@@ -15,7 +15,7 @@ from hearsay.histories.cluster.messages import MessageWriter, read_counts, read_
 from hearsay.system_under_test.conditions import Condition, Cut, Lossy, Slow, Throttled
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.names import SECOND, Nanos
-from hearsay.systems.maelstrom.network import MaelstromNetwork
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.maelstrom.router import BadMessage, Message, Router, message_of
 from hearsay.wall_clock import RunClock
 

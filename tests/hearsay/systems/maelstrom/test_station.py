@@ -14,8 +14,8 @@ from typing import Any, cast
 import pytest
 
 from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.maelstrom import station
-from hearsay.systems.maelstrom.network import MaelstromNetwork
 from hearsay.systems.maelstrom.router import message_of
 from hearsay.systems.maelstrom.stations import Stations
 from hearsay.systems.maelstrom.stream import LineStream
