@@ -189,6 +189,7 @@ TRIALS: Final = (
     *map(Trial, dict.fromkeys(_CHALLENGES.values())),
     *(Trial(with_mistake(_CHALLENGES[name], mistake), found) for name, mistake, found in MISTAKES),
     Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,skew"),
+    Trial(f"{_CHALLENGES['5b']} --faults kill,pause"),
 )
 
 
