@@ -1,21 +1,18 @@
 """Logs with offsets: clients send messages and poll them (Jepsen's and Maelstrom's Kafka test).
 
 Each message is sent once, and the answer gives its offset.  A consumer polls a log from where it
-stopped, at whichever node it talks to, so it may see messages late.
-
-With --option offsets=committed, a consumer polls several logs in one call and commits the offsets
-that it got.  Now and then it is assigned other logs, and resumes those at their committed offsets.
-So does the successor of a client that crashes; --option reconnect-ops makes clients crash.
+stopped, at whichever node it talks to, so it may see messages late.  With offsets=committed it
+polls several logs at once, commits its offsets, and resumes from there after a reassignment or a
+crash (reconnect-ops).
 
 Finds: acknowledged messages that are never polled, although later ones are or the log is polled to
 its end (lost-write), messages at two offsets (duplicate), offsets with two messages
 (inconsistent-offsets), consumers that skip messages (poll-skip) or get them again
-(nonmonotonic-poll), producers whose messages change places (nonmonotonic-send), and refused
-messages that are polled (G1a).  With commits also: committed offsets that nobody committed
-(uncommitted-offset), that a node forgets (lost-commit), or that go back (nonmonotonic-commit).
-Misses: how late a message appears, and whether a commit ever reaches the other nodes.  In histories
-from other tools, the check also ignores cycles of writes across logs (G0), which Kafka allows;
---workload log finds those.
+(nonmonotonic-poll), producers whose messages change places (nonmonotonic-send), refused messages
+that are polled (G1a), and committed offsets that nobody committed (uncommitted-offset), that a node
+forgets (lost-commit), or that go back (nonmonotonic-commit).
+Misses: how late a message appears, whether a commit ever reaches the other nodes, and cycles of
+writes across logs (G0), which Kafka allows; --workload log finds those.
 """
 
 from __future__ import annotations

@@ -162,8 +162,10 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
         case Send(key=key, element=element):
             # The length of the list right after the append gives the offset of the element.
             return core.Append(key, _stored(element)), core.Get(key)
-        case Commit() | ListCommitted():
-            raise UnsupportedCall(step)
+        case Commit(key=key, offset=offset):
+            return (core.Put(f"{key}{_COMMITTED}", offset),)
+        case ListCommitted(key=key):
+            return (core.Get(f"{key}{_COMMITTED}"),)
         case _:
             assert_never(step)
 
@@ -272,6 +274,8 @@ def _element(entry: dict[str, Any]) -> Any:
 
 _ELEMENT: Final = "element"
 
+_COMMITTED: Final = "@committed"
+"""Follows the name of a log in the key that holds its committed offset."""
 
 _NOT_A_LIST: Final = "which is not a list"
 """The end of the reason that the built-in cluster gives when it refuses to append to a number."""
@@ -282,11 +286,11 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
         return Ok(values)
-    answered = (step for step in call.micro if isinstance(step, Read | Send | Poll))
+    answered = (step for step in call.micro if isinstance(step, Read | Send | Poll | ListCommitted))
     return Ok(tuple(_step_result(step, held) for step, held in zip(answered, values, strict=True)))
 
 
-def _step_result(step: Read | Send | Poll, held: core.Value) -> Value:
+def _step_result(step: Read | Send | Poll | ListCommitted, held: core.Value) -> Value:
     """Return the result of one step of a transaction, as the history records it.
 
     The cluster only reports ``held``, the value of the step's key after the step. A ``Read``
@@ -295,7 +299,7 @@ def _step_result(step: Read | Send | Poll, held: core.Value) -> Value:
     """
     log = held if isinstance(held, tuple) else ()
     match step:
-        case Read():
+        case Read() | ListCommitted():
             return held
         case Send():
             return len(log) - 1 if log else None

@@ -333,22 +333,15 @@ async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
 
 
 @pytest.mark.parametrize("hook", ["leader", "unsettled"])
-async def test_questions_about_a_system_have_an_end_and_blame_only_mistakes(
-    monkeypatch: pytest.MonkeyPatch, hook: str
-) -> None:
-    monkeypatch.setattr(guarded_system, "QUESTION_MAX_S", 0.1)
-    for does, is_wrong in (
-        (raising(NameError("who")), True),
-        (raising(SystemExit(0)), True),
-        (lambda: 3, True),
-    ):
+async def test_a_mistake_in_answering_a_question_is_blamed_on_the_system(hook: str) -> None:
+    for does in (raising(NameError("who")), raising(SystemExit(0)), lambda: 3):
         async with guarded(StandIn(**{hook: does})) as system:
             if hook == "leader":
                 assert await system.leader([]) is None
             else:
                 with pytest.raises(UserCodeFailed, match="unsettled"):
                     await system.reason(system.system.unsettled, [])
-            assert (system.wrong is not None) == is_wrong
+            assert system.wrong is not None
 
 
 async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_from_rest() -> None:
