@@ -16,6 +16,7 @@ from msgspec import structs
 
 from hearsay.nemesis.plan import Pace
 from hearsay.runs.options import RunOptions
+from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
@@ -267,7 +268,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
             "election_timeout_min_ns": unit,
             "election_timeout_max_ns": 2 * unit,
             "heartbeat_interval_ns": unit // 5,
-            "fanout": 9,
+            "fanout": SYSTEMS[BUILT_IN].nodes_max,
             "entries_max": 256,
         },
         network=NetworkOptions(latency_max_ns=2 * MS),
