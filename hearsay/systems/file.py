@@ -34,7 +34,7 @@ from hearsay.system_table import SYSTEMS
 from hearsay.systems.abilities import FAILPOINTS, catalogue_of
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
-from hearsay.systems.interface.settings import with_settings
+from hearsay.systems.interface.settings import variants_of, with_settings
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
@@ -256,7 +256,7 @@ def _require_complete(system: System) -> None:
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
     tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
-    for attribute in (*tuples, "log_events", "target_files"):
+    for attribute in (*tuples, "log_events", "target_files", "cluster_sizes"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
@@ -278,6 +278,12 @@ def _require_complete(system: System) -> None:
             f'--system: {name}.messages is {system.messages!r}, not "lines", "grpc" or a parser'
         )
     nodes_by_role(system)
+    variants_of(system)
+    if not all(type(size) is int and size > 0 for size in system.cluster_sizes):
+        raise BadInput(
+            f"--system: {name}.cluster_sizes is {system.cluster_sizes!r}, not a tuple of numbers"
+            " of nodes"
+        )
     seconds: object = system.connect_timeout_s
     if not isinstance(seconds, int | float) or not seconds > 0:
         raise BadInput(f"--system: {name}.connect_timeout_s is {seconds!r}, not a positive number")

@@ -39,3 +39,28 @@ def with_settings(system: System, settings: Mapping[str, str]) -> System:
         except BadOption as error:
             raise BadInput(f"--set {name}: {error.problem}") from error
     return system
+
+
+def variants_of(system: System) -> dict[str, tuple[str, ...]]:
+    """Return ``system.variants``, with the values as ``--set`` takes them.
+
+    Raises:
+        BadInput: It names no option of the system, or a value that the option cannot have.
+    """
+    where = f"--system: {type(system).__name__}.variants"
+    variants: object = system.variants
+    if not isinstance(variants, Mapping) or not all(
+        isinstance(name, str) and isinstance(values, tuple | list)
+        for name, values in variants.items()
+    ):
+        raise BadInput(
+            f'{where} is {variants!r}; it must give options a tuple of values: {{"batch": (1, 8)}}'
+        )
+    texts = {name: tuple(map(str, values)) for name, values in variants.items()}
+    try:
+        for name, values in texts.items():
+            for text in values:
+                with_settings(system, {name: text})
+    except BadInput as error:
+        raise BadInput(f"{where}: {str(error).removeprefix('--set ')}") from error
+    return texts

@@ -169,6 +169,11 @@ class System(abc.ABC):
         default_nodes: The number of nodes unless a run names ``--nodes``.
         default_faults: The kinds of faults unless a run names ``--faults``; ``()`` is none.
         default_timeout_ms: How long a client waits for an answer unless a run names ``--timeout``.
+        variants: Values of your options under which the promise still holds, by the option's name:
+            ``{"compaction": (10, 1000)}``.  Campaigns try them beside the default, the first ones
+            first, unless ``--set`` gives that option.
+        cluster_sizes: The numbers of nodes that campaigns try, the first ones first: ``(3, 1, 5)``.
+            By default they try only the number that a run has without ``--nodes``.
     """
 
     network: str = "proxies"
@@ -199,6 +204,8 @@ class System(abc.ABC):
     default_nodes: int | None = None
     default_faults: Sequence[str] | None = None
     default_timeout_ms: int | None = None
+    variants: Mapping[str, Sequence[object]] = MappingProxyType({})
+    cluster_sizes: Sequence[int] = ()
 
     @property
     def promises(self) -> str:
