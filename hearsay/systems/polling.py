@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 from hearsay.histories.cluster.poll import (
     LEADER,
@@ -31,6 +31,7 @@ from hearsay.systems.poll_answers import WrongAnswer, log_of, status_of
 from hearsay.wall_clock import pause
 
 Answer = TypeVar("Answer")
+_Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]
 
 INTERVAL_NS: Final = SECOND // 10
 HASTY_INTERVAL_NS: Final = SECOND // 50
@@ -46,6 +47,8 @@ HANGING_MAX: Final = 3
 CATCHING_UP_MAX_S: Final = 2.0
 DYING_MAX_S: Final = 0.3
 """The seconds until we know that a node has ended, and so may have broken off its answer."""
+
+_OVER: Final = object()
 
 
 @dataclass(slots=True)
@@ -85,6 +88,9 @@ class Polling:
         self._logs: dict[str, list[LogEntry]] = {}
         self._calls: dict[tuple[str, str], set[asyncio.Task[object]]] = defaultdict(set)
         """The calls that have not returned, by method and node."""
+        self._suspended: dict[str, _Statuses] = {}
+        """The generators of ``status`` that wait at their ``yield``, by node."""
+        self._closing: set[asyncio.Task[None]] = set()
         self._silence = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
@@ -100,13 +106,17 @@ class Polling:
         """Take no more answers from this life of ``node``: its next life might give them."""
         if node in self._tasks:
             self._tasks.pop(node).cancel()
+        if node in self._suspended:
+            self._discard(self._suspended.pop(node))
 
-    def close(self) -> None:
+    async def close(self) -> None:
         for node in tuple(self._tasks):
             self.end(node)
         for calls in self._calls.values():
             for call in calls:
                 call.cancel()
+        if self._closing:
+            await asyncio.wait(self._closing, timeout=QUESTION_MAX_S)
 
     def leader(self) -> NodeId | None:
         """Return the node that last said that it leads the highest term, and ask again soon."""
@@ -234,13 +244,14 @@ class Polling:
         if len(calls) >= HANGING_MAX:
             return None
         method = getattr(self._guarded.system, name)
-        call = asyncio.create_task(self._answer(method, member))
+        call = asyncio.create_task(self._answer(name, member))
         calls.add(call)
         call.add_done_callback(calls.discard)
         try:
             await asyncio.wait([call], timeout=QUESTION_MAX_S)
         finally:
-            if inspect.iscoroutinefunction(method):  # A thread cannot be ended, so it is counted.
+            # A thread cannot be ended, so it is counted.
+            if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
                 call.cancel()
         if not call.done():
             return None
@@ -250,10 +261,16 @@ class Polling:
             self._explain_silence(name, "it returned None")
         return answer
 
-    async def _answer(self, method: Callable[..., object], member: Member) -> object:
-        """Return what ``method`` returns, yields or raises; nobody may wait for it any more."""
+    async def _answer(self, name: str, member: Member) -> object:
+        """Return what the method returns, yields or raises; nobody may wait for it any more."""
+        node = member.node.name
+        life = self._tasks.get(node)
         try:
-            answer = await self._guarded.run(method, member.node)
+            answer = self._suspended.pop(node, None) if name == "status" else None
+            if answer is None:
+                answer = await self._guarded.run(getattr(self._guarded.system, name), member.node)
+            if name == "status" and isinstance(answer, Generator | AsyncGenerator):
+                return await self._resume(answer, node, life)
             if isinstance(answer, Iterator):
                 return await self._guarded.run(list, answer)
             if isinstance(answer, AsyncIterator):
@@ -261,6 +278,28 @@ class Polling:
         except Raised as error:
             return error
         return answer
+
+    async def _resume(self, statuses: _Statuses, node: str, life: object) -> object:
+        """Return the next of ``statuses``, and keep them for the next poll in this ``life``."""
+        is_plain = isinstance(statuses, Generator)
+        status = await self._guarded.run(next if is_plain else anext, statuses, _OVER)
+        if status is _OVER:
+            return None
+        # If the answer is late, a new generator may have taken the place of this one.
+        if life is not None and self._tasks.get(node) is life and node not in self._suspended:
+            self._suspended[node] = statuses
+        else:
+            self._discard(statuses)
+        return status
+
+    def _discard(self, statuses: _Statuses) -> None:
+        async def close() -> None:
+            with suppress(Raised):  # The node may be gone, and its connection with it.
+                is_plain = isinstance(statuses, Generator)
+                await self._guarded.run(getattr(statuses, "close" if is_plain else "aclose"))
+
+        self._closing.add(task := in_background(close()))
+        task.add_done_callback(self._closing.discard)
 
     def _explain_silence(self, name: str, why: str) -> None:
         if name in self._silence:

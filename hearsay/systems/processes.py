@@ -203,9 +203,9 @@ class SystemRunner(Linked, Machines, Operator):
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
-        self.polling.close()
         for task in self._watching:
             task.cancel()
+        await self.polling.close()
         await all_of(points.disarm() for points in self._crashes.values())
         await asyncio.gather(*map(self._stop_starting, self.nodes), return_exceptions=True)
         left = itertools.chain.from_iterable(self._unfinished.values())

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import abc
-from collections.abc import Awaitable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
@@ -30,6 +30,7 @@ Damage: TypeAlias = Literal["tear", "flip-bit", "wipe"]
 """What ``System.damage`` does to the files of a node."""
 
 Reason: TypeAlias = str | Awaitable[str | None] | None
+Statuses: TypeAlias = Iterator[Status | None] | AsyncIterator[Status | None]
 Log: TypeAlias = Iterable[LogEntry | tuple[int, int, Digest]] | None
 Effect: TypeAlias = Evidence | Awaitable[Evidence | None] | None
 
@@ -279,12 +280,15 @@ class System(abc.ABC):
         del nodes
         return None
 
-    def status(self, node: Node) -> Status | Awaitable[Status | None] | None:
+    def status(self, node: Node) -> Status | Awaitable[Status | None] | Statuses | None:
         """Return what ``node`` itself knows: ``Status(term=3, role="leader", commit_index=17)``.
 
         Override this if your system has a leader-based log, to have its invariants checked
         (``docs/invariants.md``).  Hearsay asks each running node several times a second, one
         question at a time.  An error of your driver, or ``None``, is no answer and does no harm.
+
+        To keep a connection between the questions, write a generator that yields one answer after
+        another.  Hearsay begins a new one after an error, and closes it when the node ends.
         """
         raise NotImplementedError
 

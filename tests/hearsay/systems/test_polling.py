@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import itertools
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 
@@ -58,7 +58,7 @@ async def polled(**methods: Any) -> AsyncIterator[Cluster]:
             cluster.polling.begin(member)
         yield cluster
     finally:
-        cluster.polling.close()
+        await cluster.polling.close()
         await cluster.guarded.close()
 
 
@@ -88,6 +88,37 @@ async def test_log_is_read_between_two_statuses_and_stored_as_a_difference(log: 
     assert first.log(()) == [LogEntry(5, 1, "61"), LogEntry(6, 2, "62")]
     assert (second.kept, second.added) == ((5, 7), ())
     assert list(cluster.polling.complaints()) == []
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_status_generator_lasts_until_an_error_or_the_end_of_the_node(is_async: bool) -> None:
+    opened, closed = list[str](), list[str]()
+
+    def plain(node: Node) -> Generator[Status, None, None]:
+        opened.append(node.name)
+        try:
+            for term in itertools.count():
+                if node.name == "n0" and term == 2:
+                    raise ConnectionError
+                yield Status(term=term)
+        finally:
+            closed.append(node.name)
+
+    async def awaited(node: Node) -> AsyncIterator[Status]:
+        with closing(plain(node)) as statuses:
+            for status in statuses:
+                yield status
+
+    def terms(node: str) -> list[int | None]:
+        return [poll.status.term for poll in cluster.of(node) if isinstance(poll, StatusPoll)][:4]
+
+    async with polled(status=awaited if is_async else plain) as cluster:
+        await until(lambda: len(terms("n0")) == len(terms("n1")) == 4)
+        assert (terms("n0"), terms("n1")) == ([0, 1, 0, 1], [0, 1, 2, 3])
+        assert "n1" not in closed
+        cluster.polling.end("n1")
+        await until(lambda: "n1" in closed)
+    assert opened.count("n1") == 1
 
 
 async def test_hanging_node_holds_up_nobody_and_only_a_few_threads(
