@@ -1,62 +1,22 @@
 """Test the databases that come with Hearsay, and compare each verdict with the known one.
 
-``nox -s databases`` runs this.  It takes minutes, so it is not part of the test suite.
+``nox -s databases`` runs this: the findings of the track record with their controls, and the
+further trials below.  Arguments are names of systems, or rows of the track record: only these run.
 """
 
 from __future__ import annotations
 
-import os
-import shlex
-import subprocess
 import sys
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
-from hearsay.exit_codes import ExitCode
+from tests.databases import record
 from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
-from tests.hearsay.cli.hearsay import command
-
-ATTEMPTS: Final = 3
-"""The number of seeds to try for a known anomaly, since the timing of live runs varies."""
+from tests.databases.servers import Unavailable
+from tests.databases.trial import Trial, attempt, control_of, trial_of
 
 AT_ONCE: Final = 3
 """The number of light trials that run at the same time."""
-
-JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
-"""The exit codes of a run that reached a verdict.
-
-A run that misses an expected bug is retried with another seed, but only after one of these codes: a
-retry after an error would hide the error.
-"""
-
-
-@dataclass(frozen=True, slots=True)
-class Trial:
-    """A run and its expected verdict.
-
-    Attributes:
-        arguments: The arguments of ``hearsay run``.
-        found: A text that must occur in ``verdict.json``; "" if the run must be valid.
-        programs: An environment variable that names a directory to put first on ``PATH``, for
-            a database that Debian does not have.  Without that variable, the trial is skipped.
-    """
-
-    arguments: str
-    found: str = ""
-    programs: str = ""
-
-    @property
-    def system(self) -> str:
-        return shlex.split(self.arguments)[1]
-
-    @property
-    def is_light(self) -> bool:
-        """Return whether it can share the machine: it needs little, and limits no latency."""
-        return self.system == "maelstrom" and "stable-latency" not in self.arguments
-
 
 _CHALLENGES: Final = challenges()
 _UDP: Final = "--system tests/hearsay/systems/over_udp.py --network hosts --faults partition"
@@ -90,8 +50,6 @@ TRIALS: Final = (
     ),
     Trial("--system etcd --faults clock,skew,strobe,drift --time 25"),
     Trial("--system etcd --faults clock,skew,strobe,drift,kill --time 25"),
-    Trial("--system etcd --nodes 1 --faults crash"),
-    Trial("--system etcd --nodes 1 --faults crash", "Stale read", programs="ETCD_3_4_16"),
     Trial("--system etcd --faults crash,fail-sync"),
     Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
     Trial("--system etcd --faults flip-bit --time 15"),
@@ -165,12 +123,12 @@ TRIALS: Final = (
         "--system mariadb --nodes 1 --workload append --faults kill,pause,skew --time 20"
         " --set isolation=serializable"
     ),
-    Trial("--system mongodb --faults partition,kill", programs="MONGODB"),
-    Trial("--system mongodb --workload set-full --faults partition,kill", programs="MONGODB"),
+    Trial("--system mongodb --faults partition,kill", server="mongodb"),
+    Trial("--system mongodb --workload set-full --faults partition,kill", server="mongodb"),
     Trial(
         "--system mongodb --workload set-full --faults partition --set w=1 --set reads=local",
         "lost-element",
-        programs="MONGODB",
+        server="mongodb",
     ),
     Trial("--system etcd --network hosts --faults partition,kill,pause --time 15"),
     Trial("--system postgres --network hosts --nodes 2 --faults partition,kill --time 15"),
@@ -193,74 +151,38 @@ TRIALS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Result:
-    """The result of running a ``Trial``, with further seeds if its bug did not show at once.
-
-    Attributes:
-        is_expected: True if the verdict is the expected one.
-        runs: The number of runs that the trial took.
-        said: The output of the last run.
-    """
-
-    is_expected: bool
-    runs: int
-    said: str
-
-    @property
-    def headline(self) -> str:
-        """Return the line with the verdict."""
-        words = ("Valid", "Invalid", "Inconclusive", "hearsay:")
-        return next((line for line in self.said.splitlines() if line.startswith(words)), "")
-
-
-def attempt(trial: Trial, seed: int = 1) -> Result:
-    """Run ``trial`` until it gives the expected verdict, or until all attempts are used up."""
-    # Users' store paths can exceed the length limit of a Unix socket path, so this one does too.
-    with tempfile.TemporaryDirectory(prefix="long-" * 20) as store:
-        Path(store).chmod(0o755)  # If we are root, other users run the databases.
-        arguments = (*shlex.split(trial.arguments), "--seed", str(seed), "--store", store)
-        path = os.pathsep.join(filter(None, map(os.environ.get, (trial.programs, "PATH"))))
-        done = subprocess.run(
-            command("run", *arguments),
-            env={**os.environ, "PATH": path},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        verdicts = "".join(file.read_text() for file in Path(store).glob("*/*/verdict.json"))
-    wanted = ExitCode.INVALID if trial.found else ExitCode.VALID
-    is_expected = done.returncode == wanted and trial.found in verdicts
-    if trial.found and not is_expected and done.returncode in JUDGED and seed < ATTEMPTS:
-        return attempt(trial, seed + 1)
-    return Result(is_expected, seed, done.stdout + done.stderr)
-
-
-def main() -> int:
-    """Run all trials, and return how many came out wrong.
-
-    Arguments are names of systems: only these are run.
-    """
-    chosen = [trial for trial in TRIALS if trial.system in (sys.argv[1:] or [trial.system])]
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        light = sum(pool.map(is_wrong, [trial for trial in chosen if trial.is_light]))
-    return light + sum(is_wrong(trial) for trial in chosen if not trial.is_light)
-
-
-def is_wrong(trial: Trial) -> bool:
-    """Run ``trial``, print how it ended, and return whether its verdict was unexpected."""
-    if trial.programs and trial.programs not in os.environ:
-        print(f"skip  hearsay run {trial.arguments}: ${trial.programs} is not set")
+def main(names: list[str]) -> bool:
+    """Run the trials that ``names`` choose, and return whether all came out as expected."""
+    known = record.read()
+    chosen = [trial for trial in TRIALS if not names or trial.system in names]
+    for finding in known.findings(names):
+        chosen += trial_of(finding, known.measured.tries.get(finding.row)), control_of(finding)
+    if not chosen:
+        print(f"no trial has the system or row {' or '.join(names)}")
         return False
-    result = attempt(trial)
-    said = f"hearsay run {trial.arguments}\n      run {result.runs}: {result.headline}\n"
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        light = list(pool.map(passes, [trial for trial in chosen if trial.is_light]))
+    return all([*light, *(passes(trial) for trial in chosen if not trial.is_light)])
+
+
+def passes(trial: Trial) -> bool:
+    """Run ``trial``, print how it ended, and return whether its verdict was the expected one."""
+    for number in range(1, trial.tries + 1):  # noqa: B007  The last number is printed.
+        try:
+            result = attempt(trial)
+        except Unavailable as error:
+            print(f"UNRUN hearsay run {trial.arguments}\n      {error}", flush=True)
+            return False
+        if not result.is_miss:
+            break
+    said = f"hearsay run {trial.arguments}\n      run {number}: {result.headline}\n"
     if result.is_expected:
         print(f"ok    {said}", end="", flush=True)
     else:
         expected = trial.found or "Valid"
         print(f"WRONG {said}      expected: {expected}\n{result.said}", end="", flush=True)
-    return not result.is_expected
+    return result.is_expected
 
 
 if __name__ == "__main__":
-    sys.exit(min(main(), 1))
+    sys.exit(not main(sys.argv[1:]))

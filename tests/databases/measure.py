@@ -1,0 +1,160 @@
+"""Measure the track record: ``python -m tests.databases.measure --help``."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import signal
+import subprocess
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Annotated, Final
+
+import typer
+
+from tests.databases import record
+from tests.databases.record import Hunted, Search, Tries
+from tests.databases.servers import environment_for
+from tests.databases.trial import (
+    STORES,
+    Result,
+    Trial,
+    attempt,
+    control_of,
+    first_shown,
+    new_store,
+    trial_of,
+)
+from tests.hearsay.cli.hearsay import command
+from tests.processes import ROOT
+
+LOG: Final = STORES / "log.txt"
+
+Names = Annotated[list[str] | None, typer.Argument(help="Rows or systems; by default, all.")]
+Write = Annotated[bool, typer.Option(help="Put the figures into track_record.toml.")]
+
+app = typer.Typer(add_completion=False, help=f"Measure the track record; {LOG} gets each result.")
+
+
+@app.command()
+def rows(
+    names: Names = None,
+    *,
+    tries: int = 3,
+    jobs: int = 1,
+    keep: Annotated[bool, typer.Option(help="Also keep the runs that end as expected.")] = False,
+    write: Write = False,
+) -> None:
+    """Run each finding's command and its control TRIES times, JOBS runs at a time."""
+
+    def run(name: str, trial: Trial) -> Result:
+        result = attempt(trial, keep=keep)
+        where = next((line for line in result.said.splitlines() if line.startswith("seed ")), "")
+        _log(f"{name}: {'ok' if result.is_expected else 'WRONG'}: {result.headline}\n    {where}")
+        return result
+
+    pool = ThreadPoolExecutor(jobs)
+    started = {
+        finding.row: [
+            [pool.submit(run, f"row {finding.row}{name}", trial) for _ in range(tries)]
+            for name, trial in (("", trial_of(finding)), (", control", control_of(finding)))
+        ]
+        for finding in record.read().findings(names or [])
+    }
+    try:
+        for row, (runs, controls) in started.items():
+            seconds = sorted(run.result().seconds for run in runs if run.result().is_expected)
+            valid = sum(run.result().is_expected for run in controls)
+            _note(row, Tries(runs=tries, seconds=tuple(seconds), valid=valid), write=write)
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+@app.command()
+def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) -> None:
+    """Run each finding's campaign until it shows the finding, for at most SECONDS."""
+    for finding in record.read().findings(names or []):
+        if not finding.campaign:
+            continue
+        with _campaign(finding.server, finding.campaign, seconds) as (process, store):
+            start, is_found = time.monotonic(), False
+            while not is_found and process.returncode is None:
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(1)
+                is_found = first_shown(finding.found, store) is not None
+            search = Search(is_found=is_found, seconds=round(time.monotonic() - start))
+        if is_found or _verdicts(store):
+            _note(finding.row, search, write=write)
+
+
+@app.command()
+def hunts(
+    names: Annotated[list[str] | None, typer.Argument(help="Systems or servers.")] = None,
+    *,
+    minutes: int = 20,
+    write: Write = False,
+) -> None:
+    """Run each hunt's campaign for MINUTES, and count the verdicts."""
+    for hunt in record.read().hunt:
+        if names and not {hunt.server, record.system_of(hunt.campaign)} & {*names}:
+            continue
+        with _campaign(hunt.server, hunt.campaign, minutes * 60) as (process, store):
+            start = time.monotonic()
+            process.wait()
+        spent = min(minutes, round((time.monotonic() - start) / 60))
+        if verdicts := _verdicts(store):
+            _note(hunt.key, Hunted(minutes=spent, verdicts=verdicts), write=write)
+
+
+@contextmanager
+def _campaign(
+    server: str, settings: str, seconds: int
+) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
+    """Start a campaign in a new store, which is kept; interrupt it if it outlasts the block."""
+    store = new_store(f"campaign-{server}")
+    arguments = (*shlex.split(settings), "--seconds", str(seconds), "--store", store)
+    _log(f"hearsay campaign {settings}\n    {store}/output.txt")
+    with (
+        (store / "output.txt").open("wb") as output,
+        subprocess.Popen(
+            command("campaign", *arguments),
+            env=environment_for(server),
+            cwd=ROOT,
+            stdout=output,
+            stderr=output,
+        ) as process,
+    ):
+        try:
+            yield process, store
+        finally:
+            process.send_signal(signal.SIGINT)
+
+
+def _verdicts(store: Path) -> dict[str, int]:
+    """Count a campaign's runs by their verdict, without repetitions and shrinking."""
+    files = store.glob("campaigns/*/*/records.jsonl")
+    records = [json.loads(line) for file in files for line in file.read_bytes().splitlines()]
+    if not records:
+        _log("    it made no run, so there is nothing to record")
+    return dict(Counter(one["verdict"] for one in records if one["type"] == "Ran").most_common())
+
+
+def _note(key: int | str, figures: Tries | Search | Hunted, *, write: bool) -> None:
+    _log(f"{key}: {figures}")
+    if write:
+        record.write(key, figures)
+
+
+def _log(text: str) -> None:
+    line = f"{time.strftime('%H:%M:%S')} {text}\n"
+    print(line, end="", flush=True)
+    with LOG.open("a", encoding="utf-8") as file:
+        file.write(line)
+
+
+if __name__ == "__main__":
+    app()

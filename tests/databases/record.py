@@ -1,0 +1,178 @@
+"""The contents of ``track_record.toml``: what people claim, and below it what was measured.
+
+Commands are the arguments of ``hearsay run`` or ``hearsay campaign``, with paths relative to the
+repository.  Texts are Markdown, with links relative to ``docs/``.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import shlex
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+FILE: Final = Path(__file__).with_name("track_record.toml")
+_DIVIDER: Final = "writes everything below this line.\n"
+
+MISS_CHANCE: Final = 0.01
+"""The chance that we accept for a finding to stay hidden in all its tries."""
+
+
+class _Entry(Struct, frozen=True, forbid_unknown_fields=True):
+    pass
+
+
+class Server(_Entry, frozen=True, kw_only=True):
+    """A version of a system, and the packages of Debian, conda-forge or PyPI that have it."""
+
+    name: str
+    debian: tuple[str, ...] = ()
+    conda: str = ""
+    pypi: str = ""
+
+
+class Finding(_Entry, frozen=True, kw_only=True):
+    """A violation that Hearsay has found.
+
+    Attributes:
+        server: A key of ``Record.servers``.
+        title: What goes wrong, in a few words.
+        source: Where it was published or is documented.
+        story: One to three sentences about its cause.
+        found: A regular expression that matches in the ``verdict.json`` of a run that shows it.
+        control: A command that differs as little as possible, and must be valid.
+        control_server: The control's server, if it is another one.
+        campaign: The system and its settings, for a campaign without a file; "" to try none.
+        history: A file in ``docs/databases/histories`` that shows it.
+    """
+
+    row: int
+    server: str
+    title: str
+    source: str
+    story: str
+    command: str
+    found: str
+    control: str
+    control_server: str = ""
+    campaign: str = ""
+    history: str = ""
+
+
+class Hunt(_Entry, frozen=True, kw_only=True):
+    """A campaign against safe settings; ``result`` explains the runs that were not valid."""
+
+    server: str
+    campaign: str
+    result: str = ""
+
+    @property
+    def key(self) -> str:
+        return f"{self.server} {self.campaign}"
+
+
+class Note(_Entry, frozen=True, kw_only=True):
+    """Something that was not reproduced, with the reason; or a lead that is still open."""
+
+    server: str
+    text: str
+
+
+class Tries(_Entry, frozen=True, kw_only=True):
+    """Runs of a finding's command, and as many of its control.
+
+    Attributes:
+        seconds: For each run that showed the finding, the time of the run at which it did.
+        valid: The number of valid controls.
+    """
+
+    runs: int
+    seconds: tuple[int, ...]
+    valid: int
+
+    @property
+    def needed(self) -> int:
+        """Return the number of tries that all miss with at most ``MISS_CHANCE``.
+
+        A few runs say little about a rate, so every rate counts as far as it fits them (Laplace's
+        rule of succession).  Three of three then need five tries, and two of three need ten.
+        """
+        misses, chance, tries = self.runs - len(self.seconds), 1.0, 0
+        while chance > MISS_CHANCE:
+            chance *= (misses + tries + 1) / (self.runs + tries + 2)
+            tries += 1
+        return tries
+
+
+class Search(_Entry, frozen=True, kw_only=True):
+    """A campaign that looked for a finding: it ended after ``seconds``, at once if it found it."""
+
+    is_found: bool
+    seconds: int
+
+
+class Hunted(_Entry, frozen=True, kw_only=True):
+    """The length of a hunt, and the number of its runs by their verdict."""
+
+    minutes: int
+    verdicts: dict[str, int]
+
+
+class Measured(_Entry, frozen=True, kw_only=True):
+    """The figures: ``tries`` and ``searches`` by row, ``hunted`` by ``Hunt.key``."""
+
+    tries: dict[int, Tries] = {}
+    searches: dict[int, Search] = {}
+    hunted: dict[str, Hunted] = {}
+
+
+class Record(_Entry, frozen=True, kw_only=True):
+    """The whole file."""
+
+    servers: dict[str, Server]
+    finding: tuple[Finding, ...] = ()
+    hunt: tuple[Hunt, ...] = ()
+    not_reproduced: tuple[Note, ...] = ()
+    lead: tuple[Note, ...] = ()
+    measured: Measured = Measured()
+
+    def findings(self, names: list[str]) -> list[Finding]:
+        """Return the findings with these rows or systems, or all if there are no names."""
+        return [
+            finding
+            for finding in sorted(self.finding, key=lambda finding: finding.row)
+            if not names or {str(finding.row), system_of(finding.command)} & {*names}
+        ]
+
+
+def system_of(arguments: str) -> str:
+    words = shlex.split(arguments)
+    return words[words.index("--system") + 1]
+
+
+def read(path: Path = FILE) -> Record:
+    return msgspec.toml.decode(path.read_bytes(), type=Record)
+
+
+def write(key: int | str, figures: Tries | Search | Hunted, path: Path = FILE) -> None:
+    """Replace the figures of one row or hunt; other processes may do so at the same time."""
+    table = {Tries: "tries", Search: "searches", Hunted: "hunted"}[type(figures)]
+    name = f"{table}.{_toml(key)} = "
+    with path.open("r+", encoding="utf-8") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        written, divider, measured = file.read().partition(_DIVIDER)
+        lines = [line for line in measured.splitlines()[1:] if not line.startswith(name)]
+        lines = sorted([*lines, name + _toml(msgspec.to_builtins(figures))])
+        file.seek(0)
+        file.write("\n".join([f"{written}{divider}[measured]", *lines, ""]))
+        file.truncate()
+
+
+def _toml(value: object) -> str:
+    if isinstance(value, dict):
+        return f"{{ {', '.join(f'{key} = {_toml(each)}' for key, each in value.items())} }}"
+    return json.dumps(value)
