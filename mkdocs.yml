@@ -59,6 +59,9 @@ nav:
       - databases/postgres_failover.md
       - databases/mariadb.md
       - databases/mongodb.md
+      - databases/nats.md
+      - databases/pysyncobj.md
+      - findings/pysyncobj.md
       - databases/redis.md
   - Coming from Maelstrom: maelstrom.md
   - Hearsay as a library: library.md

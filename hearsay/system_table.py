@@ -49,10 +49,12 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
     "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom"),
     "mariadb": Entry(module="hearsay.systems.bundled.mariadb"),
     "mongodb": Entry(module="hearsay.systems.bundled.mongodb"),
+    "nats": Entry(module="hearsay.systems.bundled.nats"),
     "postgres": Entry(module="hearsay.systems.bundled.postgres"),
     "postgres_failover": Entry(
         module="hearsay.systems.bundled.postgres_failover", needs_proxies=True
     ),
+    "pysyncobj": Entry(module="hearsay.systems.bundled.pysyncobj"),
     "redis": Entry(module="hearsay.systems.bundled.redis"),
     BUILT_IN: Entry(
         module="hearsay.lab.cluster.system",

@@ -7,7 +7,7 @@ from typing import Final
 
 from hearsay.systems.interface.system import Refusal
 
-_CODES: Final = ("sqlstate", "pgcode", "errno", "code")
+_CODES: Final = ("sqlstate", "pgcode", "errno", "code", "err_code")
 """The attributes in which the exceptions of database client libraries keep their error code."""
 
 

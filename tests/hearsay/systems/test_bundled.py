@@ -17,6 +17,7 @@ from hearsay.systems.interface.settings import with_settings
 DRIVERS = {
     "mariadb": "pymysql",
     "mongodb": "pymongo",
+    "nats": "nats",
     "postgres": "psycopg",
     "postgres_failover": "psycopg",
     "redis": "redis",
@@ -26,6 +27,7 @@ PACKAGES = {
     "etcd_lock": "etcd-server",
     "mariadb": "mariadb-server",
     "mongodb": "mongodb",
+    "nats": "nats-server",
     "postgres": "postgresql",
     "postgres_failover": "postgresql",
     "redis": "redis-server",
@@ -40,7 +42,7 @@ def node(directory: Path) -> Node:
 
 def test_every_file_is_covered_here() -> None:
     paths = list(BUNDLED.glob("[!_]*.py"))
-    assert {path.stem for path in paths} == {*PACKAGES, "maelstrom"}
+    assert {path.stem for path in paths} == {*PACKAGES, "maelstrom", "pysyncobj"}
 
 
 @pytest.mark.parametrize("name", PACKAGES)

@@ -48,6 +48,7 @@ REFUSALS = ("40001", 1213, "NOREPLICAS", "ABORTED", 47, KeyError)
         (Driver("NOREPLICAS Not enough good replicas to write."), True),
         (Driver(code=lambda: Status.ABORTED), True),
         (Driver(Inner()), True),
+        (Driver(code=400, err_code=47), True),
         (KeyError("x"), True),
         (Driver("could not serialize"), False),
         (Driver("lost connection", sqlstate="08006"), False),
