@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
@@ -128,7 +129,7 @@ def _write(source: Path, to: Path, options: str = "") -> ExitCode:
     text = source.read_text(encoding="utf-8")
     if to.suffix != ".py":
         raise BadInput(f"{to}: the name of the file must end with .py")
-    if f"import {to.stem}\n" in text:
+    if re.search(rf"^(import|from) {re.escape(to.stem)}[ .\n]", text, re.MULTILINE):
         raise BadInput(
             f"{to}: this name would shadow a package that the file imports; choose another"
         )

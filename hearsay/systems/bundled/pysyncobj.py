@@ -204,7 +204,12 @@ class PySyncObj(System):
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         if not hasattr(SyncObj, "transferLeadership"):
             raise RuntimeError("this version of PySyncObj cannot transfer the leadership")
-        administer(leader_of(nodes), "transfer", address(node))
+        leader = leader_of(nodes)
+        for _ in range(50):  # The leader refuses whenever an entry is still on its way to `node`.
+            with suppress(RuntimeError):
+                administer(leader, "transfer", address(node))
+                return
+        raise RuntimeError(f"{leader.name} refused to hand over")
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         administer(leader_of(nodes), "remove", address(node))  # A leader refuses to remove itself.

@@ -36,6 +36,7 @@ def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> 
     ("name", "file", "said"),
     [
         ("redis", "redis.py", "would shadow a package"),
+        ("pysyncobj", "pysyncobj.py", "would shadow a package"),
         ("etcd", "etcd", "must end with .py"),
         ("etcd", "nowhere/etcd.py", "cannot write it"),
         ("mongo", "mongo.py", "'mongo' is not one of etcd, "),
