@@ -26,6 +26,7 @@ _FUTEX_COMMAND, _FUTEX_WAIT_BITSET, _TIMER_ABSTIME = 0x7F, 9, 1
 _WRAPPERS: Final = ("sh", "bash", "dash", "env", "nice", "setsid", "stdbuf", "taskset")
 _PURGER: Final = "jemalloc_bg_thd"
 """The deadlines of this thread only decide when free memory goes back to the kernel."""
+_CPP_DEADLINES: Final = "C++ waits for absolute deadlines, which only libfaketime bends"
 
 
 def _obstacle(_: object) -> str | None:
@@ -39,10 +40,12 @@ CLOCK_MEANS: Final = Means("libfaketime or the vDSO", _obstacle)
 def library_for(command: Sequence[str]) -> Path | None:
     """Return the libfaketime to preload into ``command``; ``None`` if it is useless or harmful.
 
-    A program with jemalloc would not start, so it is also looked for among a wrapper's arguments.
+    A program whose allocator clashes with it would not start, so such a program is also looked for
+    among a wrapper's arguments.
     """
     builds = list(map(_build_of, _words(command)))
-    return None if builds[0] is Build.GO or Build.JEMALLOC in builds else find_library()
+    clashes = Build.JEMALLOC in builds or Build.TCMALLOC in builds
+    return None if builds[0] is Build.GO or clashes else find_library()
 
 
 def means_for(command: Sequence[str]) -> Means:
@@ -50,7 +53,10 @@ def means_for(command: Sequence[str]) -> Means:
     is_wrapper = Path(command[0]).name in _WRAPPERS
     for word in _words(command)[1:] if is_wrapper else command[:1]:
         if (build := _build_of(word)) is not None:
-            return _vdso_means(f"{Path(word).name} {build.value}")
+            why = f"{Path(word).name} {build.value}"
+            if build is Build.TCMALLOC:
+                return Means("no means", lambda _: f"{why}, and {_CPP_DEADLINES}")
+            return _vdso_means(why)
     if is_wrapper or not _is_binary(command[0]):
         return CLOCK_MEANS
     why = f"{Path(command[0]).name} uses the C library"

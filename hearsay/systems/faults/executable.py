@@ -21,6 +21,11 @@ class Build(Enum):
     GO = "is a Go program, which bypasses any preloaded library"
     STATIC = "is statically linked, so that no library can be loaded into it"
     JEMALLOC = "uses jemalloc, which clashes with libfaketime"
+    TCMALLOC = "has Google's TCMalloc built in, which hangs with libfaketime"
+
+
+_ALLOCATORS: Final = {b"libjemalloc": Build.JEMALLOC, b"MallocExtension_Internal_": Build.TCMALLOC}
+"""The names that give these allocators away.  The older TCMalloc of gperftools does no harm."""
 
 
 class ElfPart(NamedTuple):
@@ -45,8 +50,10 @@ def build_of(program: Path) -> Build | None:
             return Build.GO
         if all(segment.kind != _INTERPRETER for segment in segments(data)):
             return Build.STATIC
-        if (names := named.get(b".dynstr")) and b"libjemalloc" in data[names.start : names.end]:
-            return Build.JEMALLOC
+        if names := named.get(b".dynstr"):
+            for mark, build in _ALLOCATORS.items():
+                if data.find(mark, names.start, names.end) >= 0:
+                    return build
     return None
 
 

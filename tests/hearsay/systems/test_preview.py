@@ -48,6 +48,13 @@ def test_go_program_needs_the_vdso(words: tuple[str, ...], monkeypatch: pytest.M
     assert means_of(*words).name.startswith(f"the vDSO, since {PYTHON} is a Go program")
 
 
+def test_program_with_tcmalloc_gets_no_means(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(clock_means, "build_of", lambda _: Build.TCMALLOC)
+    monkeypatch.setenv(fake_time.VARIABLE, "library")
+    assert "hangs with libfaketime" in str(means_of(sys.executable).obstacle(Command()))
+    assert clock_means.library_for([sys.executable]) is None
+
+
 def test_means_is_left_open_if_the_program_is_unknown(tmp_path: Path) -> None:
     (script := tmp_path / "start").write_text("#!/bin/sh\n")
     script.chmod(0o755)

@@ -44,6 +44,8 @@ def elf(sections: tuple[bytes, ...], segments: tuple[int, ...]) -> bytes:
         ((b".text", b".go.buildinfo"), (3, 1), Build.GO),
         ((b".text",), (1,), Build.STATIC),
         ((b".dynstr", b"libjemalloc.so.2"), (3, 1), Build.JEMALLOC),
+        ((b".dynstr", b"MallocExtension_Internal_GetStats"), (3, 1), Build.TCMALLOC),
+        ((b".dynstr", b"tc_malloc"), (3, 1), None),
         ((b".dynstr", b"libc.so.6"), (3, 1), None),
     ],
 )
