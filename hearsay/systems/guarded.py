@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import shlex
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -109,6 +110,9 @@ class GuardedSystem:
         words = await self._must(self.system.command, node, seconds=COMMAND_MAX_S)
         if isinstance(words, str) or not isinstance(words, Sequence) or not words:
             raise UserCodeFailed(f"--system: command() returned {words!r}, not a list of strings")
+        if all(isinstance(word, list | tuple) and word for word in words):
+            first, *others = (shlex.join(map(str, program)) for program in words)
+            return ["sh", "-c", " & ".join((*others, f"exec {first}"))]
         return [str(word) for word in words]
 
     async def address(self, node: Node) -> tuple[str, int]:

@@ -29,6 +29,7 @@ Refusal: TypeAlias = type[Exception] | str | int
 Damage: TypeAlias = Literal["tear", "flip-bit", "wipe"]
 """What ``System.damage`` does to the files of a node."""
 
+Command: TypeAlias = Sequence[str] | Sequence[Sequence[str]]
 Reason: TypeAlias = str | Awaitable[str | None] | None
 Statuses: TypeAlias = Iterator[Status | None] | AsyncIterator[Status | None]
 Log: TypeAlias = Iterable[LogEntry | tuple[int, int, Digest]] | None
@@ -228,12 +229,13 @@ class System(abc.ABC):
         del options
         return self
 
-    def command(self, node: Node) -> Sequence[str] | Awaitable[Sequence[str]]:
+    def command(self, node: Node) -> Command | Awaitable[Command]:
         """Return the program that runs ``node``, and its arguments.
 
         This method is called before every start.  At the first, when ``node.starts`` is 0, it may
         also prepare the node's directory (``node.run`` helps).  The program is started in that
         directory, and must stay in the foreground.  Its output goes to ``server.log`` there.
+        If a node is several programs, return a list of such lists; it lives as long as the first.
 
         Hearsay kills it with SIGKILL, pauses it with SIGSTOP, and ends it with the run.  The same
         happens to every process that it has started, in any session, but not to a service or

@@ -319,6 +319,15 @@ async def test_a_command_that_is_none_is_bad_input(
     assert failed.value.exit_code == 2
 
 
+async def test_several_programs_run_side_by_side_and_the_first_ends_the_node() -> None:
+    programs = [["sh", "-c", "exit 7"], ["echo", "it's $one word"], ("echo", 2)]
+    async with guarded(StandIn(command=lambda: programs)) as system:
+        words = await system.command(NODE)
+    process = await asyncio.create_subprocess_exec(*words, stdout=asyncio.subprocess.PIPE)
+    said, _ = await process.communicate()
+    assert (process.returncode, sorted(said.splitlines())) == (7, [b"2", b"it's $one word"])
+
+
 async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
     no = raising(FromLibrary("no leader"))
     async with guarded(StandIn(leader=no, unsettled=no, ready=no)) as system:
