@@ -63,6 +63,7 @@ nav:
       - databases/pysyncobj.md
       - findings/pysyncobj.md
       - databases/redis.md
+      - databases/valkey_cluster.md
   - Coming from Maelstrom: maelstrom.md
   - Hearsay as a library: library.md
   - In your own tests: pytest.md

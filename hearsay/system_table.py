@@ -56,6 +56,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
     ),
     "pysyncobj": Entry(module="hearsay.systems.bundled.pysyncobj"),
     "redis": Entry(module="hearsay.systems.bundled.redis"),
+    "valkey_cluster": Entry(module="hearsay.systems.bundled.valkey_cluster"),
     BUILT_IN: Entry(
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",

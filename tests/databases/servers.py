@@ -24,18 +24,23 @@ class Unavailable(Exception):
 
 def environment_for(key: str) -> dict[str, str]:
     """Return the environment in which Hearsay finds this server; install it if it is missing."""
-    server, home = record.read().servers.get(key), CACHE / key
+    server, home, first = record.read().servers.get(key), CACHE / key, {}
     if server is None:
         return dict(os.environ)
     with _INSTALLING:
         if server.debian:
             _install_debian(*server.debian)
-            return dict(os.environ)
-        if not home.exists():
-            _install_in(home, server)
-    name, first = ("PATH", home / "bin") if server.conda else ("PYTHONPATH", home)
-    rest = filter(None, [os.environ.get(name)])
-    return {**os.environ, name: os.pathsep.join([str(first), *rest])}
+        if server.conda:
+            _install(home, "micromamba", "create", "-y", "-c", "conda-forge", server.conda, "-p")
+            first["PATH"] = home / "bin"
+            home /= "driver"  # An old server may need an old driver from PyPI.
+        if server.pypi:
+            _install(home, sys.executable, "-m", "pip", "install", server.pypi, "--target")
+            first["PYTHONPATH"] = home
+    return dict(os.environ) | {
+        name: os.pathsep.join(filter(None, [str(path), os.environ.get(name)]))
+        for name, path in first.items()
+    }
 
 
 def _install_debian(*packages: str) -> None:
@@ -47,12 +52,12 @@ def _install_debian(*packages: str) -> None:
         _run(*sudo, "apt-get", "install", "-q", "-y", *packages)
 
 
-def _install_in(home: Path, server: record.Server) -> None:
+def _install(home: Path, *command: str) -> None:
+    """Run ``command`` with ``home`` as its last argument, unless that directory exists."""
+    if home.exists():
+        return
     try:
-        if server.conda:
-            _run("micromamba", "create", "-y", "-p", str(home), "-c", "conda-forge", server.conda)
-        else:
-            _run(sys.executable, "-m", "pip", "install", "--target", str(home), server.pypi)
+        _run(*command, str(home))
     except BaseException:
         shutil.rmtree(home, ignore_errors=True)  # Next time, half a server would count as there.
         raise

@@ -2,103 +2,132 @@
 
     hearsay run --system mongodb --faults partition,kill
 
-With majority writes and linearizable reads, each document is linearizable.  To see acknowledged
-writes rolled back, use --set w=1 --set reads=local --workload set-full --faults partition.
+With this file's defaults, each document is linearizable and transactions have snapshot isolation.
+To see acknowledged writes rolled back, use --set w=1 --set reads=local --workload set-full.
+To see transactions at the default concerns, use --set transactions=default --workload append.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from pathlib import Path
+from functools import partial
 from typing import Any, Literal
 
-from pymongo import MongoClient
-from pymongo.errors import DuplicateKeyError, ServerSelectionTimeoutError
+from bson import Timestamp
+from pymongo import MongoClient, WriteConcern
+from pymongo.client_session import ClientSession
+from pymongo.errors import DuplicateKeyError, PyMongoError, ServerSelectionTimeoutError
+from pymongo.read_concern import ReadConcern
 
 from hearsay import (
     Add,
+    Append,
     Call,
     CompareAndSet,
     Failed,
+    LogEntry,
     Node,
     Ok,
     Outcome,
     Read,
     Status,
+    Step,
     System,
+    Txn,
     Write,
+    fault,
     find_program,
+    in_steps,
 )
 
 CHANGE = {"$inc": {"version": 1}}  # Even a deposed primary confirms a write that changes nothing.
+OPLOG_WINDOW_S = 10
+"""Each poll reads the entries of this many seconds from the end of the oplog."""
 
 
 class Client:
-    def __init__(self, node: Node, w: str, reads: str) -> None:
+    def __init__(self, node: Node, system: "MongoDB") -> None:
         self.names = {node.address_of(name): name for name in node.members}
-        self.mongo: MongoClient[Any] = MongoClient(
-            f"mongodb://{','.join(self.names)}/?replicaSet=hearsay&w={w}&readConcernLevel={reads}",
-            retryWrites=False,  # Or an error of the second try would hide that the first was sent.
-            heartbeatFrequencyMS=500,
-            serverSelectionTimeoutMS=500,
-            socketTimeoutMS=5000,
+        self.mongo = replica_set(node, serverSelectionTimeoutMS=500, socketTimeoutMS=5000)
+        self.documents = self.mongo.hearsay.get_collection(
+            "documents",
+            read_concern=ReadConcern(system.reads),
+            write_concern=WriteConcern(int(system.w) if system.w.isdecimal() else system.w),
         )
-        self.documents = self.mongo.hearsay.documents
+        # A transaction ignores the concerns of its collections.
+        self.concerns: dict[str, Any] = {}
+        if system.transactions == "snapshot":
+            self.concerns["read_concern"] = ReadConcern("snapshot")
+            self.concerns["write_concern"] = WriteConcern("majority")
 
     def call(self, call: Call) -> Outcome:
         try:
-            return self.execute(call)
+            match call:
+                case Txn():
+                    return self.transact(call)
+                case CompareAndSet():
+                    return self.compare_and_set(call)
+                case _:
+                    return in_steps(call, self.step)
         finally:
-            if primary := self.mongo.primary:
-                self.asked = self.names[f"{primary[0]}:{primary[1]}"]
+            # `mongo.primary` would wait for a primary, and raise if none comes.
+            for (host, port), it in self.mongo.topology_description.server_descriptions().items():
+                if it.is_writable:
+                    self.asked = self.names[f"{host}:{port}"]
 
-    def execute(self, call: Call) -> Outcome:
-        update = self.documents.update_one
-        match call:
-            case Read(key=key):
-                return Ok(((self.documents.find_one({"_id": key}) or {}).get("value"),))
-            case Write(key=key, value=value):
-                update({"_id": key}, {"$set": {"value": value}, **CHANGE}, upsert=True)
-            case Add(key=key, element=element):
-                update({"_id": key}, {"$push": {"value": element}}, upsert=True)
-            case CompareAndSet(key=key, expected=expected, replacement=replacement):
-                change = {"$set": {"value": replacement}, **CHANGE}
-                with suppress(DuplicateKeyError):  # The key was expected to be new.
-                    done = update({"_id": key, "value": expected}, change, upsert=expected is None)
-                    if done.matched_count or done.did_upsert:
-                        return Ok((expected,))
-                return Failed("it has another value")
-            case _:
-                raise NotImplementedError(call)
-        return Ok()
+    def transact(self, call: Txn) -> Outcome:
+        with self.mongo.start_session() as session:
+            session.start_transaction(**self.concerns)
+            try:
+                outcome = in_steps(call, partial(self.step, session=session))
+            except PyMongoError as error:
+                return Failed(f"not committed: {type(error).__name__}")
+            session.commit_transaction()  # Even reads are safe only once this has succeeded.
+            return outcome
+
+    def compare_and_set(self, call: CompareAndSet) -> Outcome:
+        with suppress(DuplicateKeyError):  # The key was expected to be new.
+            done = self.documents.update_one(
+                {"_id": call.key, "value": call.expected},
+                {"$set": {"value": call.replacement}, **CHANGE},
+                upsert=call.expected is None,
+            )
+            if done.matched_count or done.did_upsert:
+                return Ok((call.expected,))
+        return Failed("it has another value")
+
+    def step(self, step: Step, session: ClientSession | None = None) -> object:
+        document = {"_id": step.key}
+        match step:
+            case Read():
+                return (self.documents.find_one(document, session=session) or {}).get("value")
+            case Write(value=value):
+                change: dict[str, Any] = {"$set": {"value": value}, **CHANGE}
+            case Append(element=element) | Add(element=element):
+                change = {"$push": {"value": element}}
+        return self.documents.update_one(document, change, upsert=True, session=session)
 
     def close(self) -> None:
         self.mongo.close()
-
-
-def direct(node: Node, seconds: float) -> MongoClient[Any]:
-    """Return a client of this very node, be it primary or not."""
-    options = f"directConnection=true&timeoutMS={seconds * 1000:.0f}"
-    return MongoClient(f"mongodb://{node.host}:{node.port()}/?{options}")
-
-
-def ask(node: Node, command: str, argument: object = 1, seconds: float = 10) -> dict[str, Any]:
-    with direct(node, seconds) as mongo:
-        return mongo.admin.command(command, argument)
 
 
 class MongoDB(System):
     network = "hosts"
     ports = {"client": 27017}
     smart_clients = True
-    workloads = ("register", "set", "set-full")
-    promises = "linearizable"
+    outlives_removal = True
+    default_timeout_ms = 2000
+    workloads = ("register", "set-full", "append", "wr", "set")
+    cluster_sizes = (3, 5)
+    variants = {"election_ms": (500, 2000)}
+    promises = "strong-snapshot-isolation"  # For a single document, that is linearizability.
     refusals = (ServerSelectionTimeoutError,)  # No primary was found, so nothing was sent.
-    log_alarms = ('"s":"F"',)  # The severity "fatal".
+    target_files = ("journal/WiredTigerLog.*",)
+    log_alarms = ('"s":"F"', r"^\S+ F ")  # The severity "fatal", since and before version 4.4.
+
     w: str = "majority"
     reads: Literal["linearizable", "majority", "local"] = "linearizable"
-
-    def __init__(self) -> None:
-        self._pollers: dict[Path, MongoClient[Any]] = {}  # A new client for each poll is too slow.
+    transactions: Literal["snapshot", "default"] = "snapshot"
+    election_ms: int = 1000  # MongoDB's own ten seconds are longer than most faults last.
 
     def command(self, node: Node) -> list[str]:
         return [
@@ -106,44 +135,113 @@ class MongoDB(System):
             *("--replSet", "hearsay", "--bind_ip", node.host, "--port", str(node.port())),
             *("--dbpath", str(node.directory), "--oplogSize", "50"),
             *("--wiredTigerCacheSizeGB", "0.25"),
+            *("--setParameter", "diagnosticDataCollectionEnabled=false"),
+            # The transaction of a lost client would lock its documents for a minute.
+            *("--setParameter", "transactionLifetimeLimitSeconds=3"),
             "--nounixsocket",  # All hosts share /tmp.
         ]
 
     def connect(self, node: Node) -> Client:
-        return Client(node, self.w, self.reads)
+        return Client(node, self)
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        members = [{"_id": n, "host": it.address_of(it.name)} for n, it in enumerate(nodes)]
-        # By default, a failover takes ten seconds: longer than most faults last.
         settings = {
-            "electionTimeoutMillis": 1000,
-            "heartbeatIntervalMillis": 200,
+            "electionTimeoutMillis": self.election_ms,
+            "heartbeatIntervalMillis": self.election_ms // 5,
             "catchUpTimeoutMillis": 100,
         }
-        config = {"_id": "hearsay", "members": members, "settings": settings}
-        ask(nodes[0], "replSetInitiate", config)
+        config = {"_id": "hearsay", "members": list(map(member, nodes)), "settings": settings}
+        with direct(nodes[0], seconds=30) as mongo:
+            mongo.admin.command("replSetInitiate", config)
+        # Before version 4.4, a transaction cannot create its collection; this write does.
+        with replica_set(nodes[0], retryWrites=True, w="majority") as mongo:
+            mongo.hearsay.documents.insert_one({"_id": "setup"})
 
-    def teardown(self, nodes: Sequence[Node]) -> None:
-        for node in nodes:
-            if node.directory in self._pollers:
-                self._pollers.pop(node.directory).close()
+    def status(self, node: Node) -> Iterator[Status]:
+        with direct(node) as mongo:
+            while True:
+                state = mongo.admin.command("replSetGetStatus")
+                yield Status(
+                    term=max(0, state["term"]),
+                    role="primary" if state["myState"] == 1 else "secondary",
+                    commit_index=index(state["optimes"]["lastCommittedOpTime"]["ts"]),
+                )
 
-    def status(self, node: Node) -> Status:
-        if node.directory not in self._pollers:
-            self._pollers[node.directory] = direct(node, seconds=1)
-        state = self._pollers[node.directory].admin.command("replSetGetStatus")
-        role = "primary" if state["myState"] == 1 else "secondary"
-        return Status(term=max(0, state.get("term", 0)), role=role)
+    def log(self, node: Node) -> list[LogEntry]:
+        with direct(node) as mongo:
+            oplog = mongo.local["oplog.rs"]
+            last = oplog.find_one(sort=[("$natural", -1)]) or {"ts": Timestamp(OPLOG_WINDOW_S, 0)}
+            since = Timestamp(last["ts"].time - OPLOG_WINDOW_S, 0)
+            # The first entry, which initiates the replica set, has no term.
+            entries = oplog.find({"ts": {"$gte": since}, "t": {"$gt": 0}}, ["ts", "t", "o", "o2"])
+            return [LogEntry(index(it.pop("ts")), it.pop("t"), str(it)) for it in entries]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        states = [ask(node, "hello", seconds=1) for node in nodes]
-        primaries = {state.get("primary") for state in states}
+        primaries = set()
+        for node in nodes:
+            with direct(node) as mongo:
+                state = mongo.admin.command("isMaster")  # Version 4.2.6 does not know "hello".
+            if not (state["ismaster"] or state["secondary"]):
+                return f"{node.name} is neither primary nor secondary"
+            primaries.add(state.get("primary"))
         if len(primaries) > 1 or None in primaries:
             return "the nodes do not agree on a primary"
-        for node, state in zip(nodes, states, strict=True):
-            if not (state["isWritablePrimary"] or state["secondary"]):
-                return f"{node.name} is neither primary nor secondary"
         return None
+
+    # --- what operators do -----------------------------------------------------
+
+    @fault(target="leader")
+    def step_down(self, node: Node) -> None:
+        """The primary steps down, and does not stand for election for two seconds."""
+        with direct(node, seconds=5) as mongo:
+            mongo.admin.command("replSetStepDown", 2, secondaryCatchUpPeriodSecs=1)
+
+    @fault
+    def compact(self, node: Node) -> None:
+        """The node rewrites its collection, to give free space back."""
+        with direct(node, seconds=5) as mongo:
+            mongo.hearsay.command("compact", "documents", force=True)
+
+    def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
+        with suppress(PyMongoError):
+            self.step_down(node)  # A primary cannot remove itself; any other node refuses this.
+        reconfigure(nodes, lambda members: members - {node.name})
+
+    def add_node(self, node: Node, nodes: Sequence[Node]) -> None:
+        reconfigure(nodes, lambda members: members | {node.name})
+
+
+def replica_set(node: Node, **options: Any) -> MongoClient[Any]:
+    """Return a client that follows the primary."""
+    # With retries, an error of the second try would hide that the first was sent.
+    options = {"retryWrites": False, "heartbeatFrequencyMS": 500, **options}
+    addresses = [node.address_of(name) for name in node.members]
+    return MongoClient(addresses, replicaSet="hearsay", **options)
+
+
+def direct(node: Node, seconds: float = 1) -> MongoClient[Any]:
+    """Return a client of this very node, be it primary or not."""
+    return MongoClient(node.host, node.port(), directConnection=True, timeoutMS=seconds * 1000)
+
+
+def member(node: Node) -> dict[str, Any]:
+    return {"_id": list(node.members).index(node.name), "host": node.address_of(node.name)}
+
+
+def reconfigure(nodes: Sequence[Node], change: Callable[[set[str]], set[str]]) -> None:
+    """Replace the members of the replica set by what ``change`` makes of their names."""
+    with replica_set(nodes[0], timeoutMS=5000) as mongo:
+        config = mongo.admin.command("replSetGetConfig")["config"]
+        old = {nodes[it["_id"]].name for it in config["members"]}
+        if (new := change(old)) != old:
+            members = [member(node) for node in nodes if node.name in new]
+            config.update(members=members, version=config["version"] + 1)
+            mongo.admin.command("replSetReconfig", config)
+
+
+def index(timestamp: Timestamp) -> int:
+    """Return a number that orders the oplog's entries as their timestamps do."""
+    return timestamp.time << 32 | timestamp.inc
 
 
 system = MongoDB()

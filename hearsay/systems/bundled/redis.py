@@ -2,13 +2,12 @@
 
     hearsay run --system redis --workload set-full --faults partition
 
-It needs at least three nodes, each a Redis and a Sentinel, and supports reads, writes, appends and
-set adds.  Replicas refuse all calls, so that clients see masters only.  With the setting copies=1,
-a master refuses writes while it has no replica, so fewer writes are lost.
+Each node runs a Redis and a Sentinel; a failover needs three nodes.  Replicas refuse all calls, so
+that clients see masters only.  With --set copies=1, a master refuses writes while it has no
+replica, so fewer writes are lost.
 """
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Literal
 
 import redis
@@ -27,6 +26,7 @@ from hearsay import (
     System,
     Txn,
     Write,
+    fault,
     find_program,
 )
 
@@ -37,7 +37,7 @@ if type == 'set' then return redis.call('smembers', KEYS[1]) end
 return redis.call('get', KEYS[1])
 """
 COMPARE_AND_SET = """
-redis.call('set', 'asked', 1)
+redis.call('set', 'asked', 1) -- This write makes a replica refuse the script.
 local held = redis.call('get', KEYS[1])
 if (held or '') == ARGV[1] then redis.call('set', KEYS[1], ARGV[2]) end
 return held
@@ -46,8 +46,9 @@ return held
 
 class Client:
     def __init__(self, node: Node) -> None:
+        # By default, the driver would repeat a write whose answer is lost.
         self.redis: Any = redis.Redis(node.host, node.port(), decode_responses=True, retry=None)
-        self.redis.ping()
+        self.redis.ping()  # The driver connects lazily; an error here is a call that has failed.
 
     def call(self, call: Call) -> Outcome:
         if isinstance(call, CompareAndSet):
@@ -86,79 +87,109 @@ def numbers(answer: Any) -> Any:
 class RedisWithSentinel(System):
     workloads = [name for name in STEP_WORKLOADS if name not in ("counter", "monotonic", "bank")]
     ports = ("redis", "sentinel")
-    promises = "linearizable"
-    target_files = ("appendonlydir/*.aof",)
+    cluster_sizes = (3, 1)
+    variants = {"rewrite_bytes": (4096,)}
+    promises = "linearizable"  # Redis does not promise it; this shows what a failover can lose.
     refusals = (redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
+    target_files = ("appendonlydir/*.aof",)
+    log_alarms = ("BUG REPORT START",)
+
     copies: int = 0
     appendfsync: Literal["always", "everysec", "no"] = "always"
+    rewrite_bytes: int = 64 * 2**20  # From this size on, the append-only file is rewritten.
 
-    def command(self, node: Node) -> list[str]:
+    def command(self, node: Node) -> list[list[str]]:
         server = find_program("redis-server", package="redis-server")
-        both = ["sh", "-c", f"{server} sentinel.conf --sentinel & exec {server} redis.conf"]
-        if node.starts:  # Both servers keep what they have learned in their configuration files.
-            return both
-        first = next(iter(node.members))
-        master, *replicas = (node.address_of(m, "redis").replace(":", " ") for m in node.members)
-        _, port = node.address_of(node.name, "redis").split(":")
-        _, sentinel_port = node.address_of(node.name, "sentinel").split(":")
-        write(
-            *(node, "redis.conf"),
-            f"port {node.port('redis')}",
-            *("appendonly yes", f"appendfsync {self.appendfsync}", "repl-diskless-sync-delay 0"),
-            *("repl-timeout 5", "repl-ping-replica-period 1"),
-            *(f"replica-announce-ip {node.host}", f"replica-announce-port {port}"),
-            *(f"min-replicas-to-write {self.copies}", "min-replicas-max-lag 2"),
-            *([f"replicaof {master}"] if node.name != first else []),
-        )
-        write(
-            *(node, "sentinel.conf"),
-            f"port {node.port('sentinel')}",
-            *(f"sentinel announce-ip {node.host}", f"sentinel announce-port {sentinel_port}"),
-            f"sentinel monitor hearsay {master} {1 + len(node.members) // 2}",
-            *(f"sentinel known-replica hearsay {replica}" for replica in replicas),
-            "sentinel down-after-milliseconds hearsay 1000",
-            "sentinel failover-timeout hearsay 5000",
-        )
-        return both
+        if node.starts == 0:  # Later, both servers keep what they have learned in these files.
+            configure(node, "redis", self.redis_settings(node))
+            configure(node, "sentinel", self.sentinel_settings(node))
+        return [[server, "redis.conf"], [server, "sentinel.conf", "--sentinel"]]
+
+    def redis_settings(self, node: Node) -> Iterator[str]:
+        yield "appendonly yes"
+        yield f"appendfsync {self.appendfsync}"
+        yield f"auto-aof-rewrite-min-size {self.rewrite_bytes}"
+        yield f"min-replicas-to-write {self.copies}"
+        yield "min-replicas-max-lag 2"
+        yield "repl-diskless-sync-delay 0"
+        yield "repl-ping-replica-period 1"
+        yield "repl-timeout 5"
+        # Sentinels learn of replicas from the master, and must get the addresses of the proxies.
+        host, port = node.address_of(node.name, "redis").split(":")
+        yield f"replica-announce-ip {host}"
+        yield f"replica-announce-port {port}"
+        if node.name != next(iter(node.members)):
+            yield f"replicaof {servers(node)[0]}"
+
+    def sentinel_settings(self, node: Node) -> Iterator[str]:
+        master, *replicas = servers(node)
+        yield f"sentinel monitor hearsay {master} {1 + len(node.members) // 2}"
+        for replica in replicas:  # By itself, a Sentinel would take ten seconds to find them.
+            yield f"sentinel known-replica hearsay {replica}"
+        yield "sentinel down-after-milliseconds hearsay 1000"
+        yield "sentinel failover-timeout hearsay 5000"
+        host, port = node.address_of(node.name, "sentinel").split(":")
+        yield f"sentinel announce-ip {host}"
+        yield f"sentinel announce-port {port}"
 
     def connect(self, node: Node) -> Client:
         return Client(node)
 
-    def status(self, node: Node) -> Status:
-        """Return the node's role, so that the report can show two masters at once."""
-        with redis.Redis(node.host, node.port(), socket_timeout=1) as server:
-            return Status(role=server.info("replication")["role"])
-
-    def leader(self, nodes: Sequence[Node]) -> Node | None:
-        for node in nodes:
-            with suppress(redis.exceptions.RedisError):
-                server = redis.Redis(node.host, node.port(), socket_timeout=1)
-                if server.info("replication")["role"] == "master":
-                    return node
-        return None
+    def status(self, node: Node) -> Iterator[Status]:
+        """Tell the node's role, so that faults find the master and reports show two at once."""
+        with direct(node) as server:
+            while True:
+                yield Status(role=server.info("replication")["role"])
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         """Say what is amiss, until all nodes follow one master and Sentinels know each other."""
-        roles = {
-            node.name: redis.Redis(node.host, node.port()).info("replication") for node in nodes
-        }
-        masters = [name for name, role in roles.items() if role["role"] == "master"]
-        if len(masters) != 1:
-            return f"there are {len(masters)} masters"
-        for name, role in roles.items():
-            if name not in masters and role["master_link_status"] != "up":
-                return f"{name} does not replicate from {masters[0]}"
+        masters = 0
         for node in nodes:
-            sentinel: Any = redis.Redis(node.host, node.port("sentinel"))
-            known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
+            with direct(node) as server, direct(node, "sentinel") as sentinel:
+                replication = server.info("replication")
+                known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
+            if replication["role"] == "master":
+                masters += 1
+            elif replication["master_link_status"] != "up":
+                return f"{node.name} does not replicate from its master"
             if len(known) < len(nodes) - 1:
                 return f"the Sentinel of {node.name} knows only {len(known)} other Sentinels"
-        return None
+        return None if masters == 1 else f"there are {masters} masters"
+
+    # --- what operators do -----------------------------------------------------
+
+    @fault
+    def rewrite_log(self, node: Node) -> None:
+        """The node rewrites its append-only file in the background."""
+        with direct(node) as server:
+            server.bgrewriteaof()
+
+    @fault
+    def snapshot(self, node: Node) -> None:
+        """The node saves a snapshot in the background."""
+        with direct(node) as server:
+            server.bgsave()
+
+    @fault
+    def fail_over(self, node: Node) -> None:
+        """The node's Sentinel promotes a replica, without asking the master or other Sentinels."""
+        with direct(node, "sentinel") as sentinel:
+            sentinel.execute_command("SENTINEL FAILOVER", "hearsay")
 
 
-def write(node: Node, file: str, *lines: str) -> None:
-    everywhere = (f"bind {node.host}", "protected-mode no")
-    (node.directory / file).write_text("\n".join((*everywhere, *lines, "")))
+def direct(node: Node, port: str = "redis") -> Any:
+    """Return a client of one of the node's two servers."""
+    return redis.Redis(node.host, node.port(port), socket_timeout=1, retry=None)
+
+
+def servers(node: Node) -> list[str]:
+    """Return "HOST PORT" of each node's Redis; the first is the master at the beginning."""
+    return [node.address_of(name, "redis").replace(":", " ") for name in node.members]
+
+
+def configure(node: Node, server: str, settings: Iterable[str]) -> None:
+    lines = (f"bind {node.host}", f"port {node.port(server)}", "protected-mode no", *settings)
+    (node.directory / f"{server}.conf").write_text("".join(f"{line}\n" for line in lines))
 
 
 system = RedisWithSentinel()

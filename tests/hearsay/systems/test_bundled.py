@@ -21,6 +21,7 @@ DRIVERS = {
     "postgres": "psycopg",
     "postgres_failover": "psycopg",
     "redis": "redis",
+    "valkey_cluster": "valkey",
 }
 PACKAGES = {
     "etcd": "etcd-server",
@@ -31,6 +32,7 @@ PACKAGES = {
     "postgres": "postgresql",
     "postgres_failover": "postgresql",
     "redis": "redis-server",
+    "valkey_cluster": "valkey-server",
 }
 
 

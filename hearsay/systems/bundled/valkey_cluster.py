@@ -1,0 +1,224 @@
+"""Valkey Cluster: three shards, each a primary with its replicas; the driver routes each key.
+
+    hearsay run --system valkey_cluster --faults migrate-slot,fail-over,kill
+
+Replicas lag behind their primary, so by default only an operator promotes one, which waits for it.
+To see an automatic failover lose writes, use --set failover=automatic --faults partition.
+To test Redis Cluster, use --set flavor=redis.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from typing import Any, Literal
+
+from valkey import Valkey
+from valkey.cluster import ClusterNode, ValkeyCluster
+from valkey.exceptions import ClusterDownError
+
+from hearsay import (
+    Add,
+    Append,
+    Call,
+    CompareAndSet,
+    Node,
+    Ok,
+    Outcome,
+    Read,
+    Status,
+    System,
+    Write,
+    fault,
+    find_program,
+)
+
+PORT = 6379
+SHARDS = 3
+
+READ = """
+if redis.call('type', KEYS[1]).ok == 'list' then return redis.call('lrange', KEYS[1], 0, -1) end
+return redis.call('get', KEYS[1])
+"""
+COMPARE_AND_SET = """
+local held = redis.call('get', KEYS[1])
+if (held or '') == ARGV[1] then redis.call('set', KEYS[1], ARGV[2]) end
+return held
+"""
+
+
+class Client:
+    def __init__(self, node: Node) -> None:
+        self.names = {node.address_of(name): name for name in node.members}
+        self.cluster: Any = ValkeyCluster(
+            startup_nodes=[ClusterNode(address.partition(":")[0], PORT) for address in self.names],
+            cluster_error_retry_attempts=0,  # Or a write whose answer is lost would be repeated.
+            decode_responses=True,
+            socket_connect_timeout=0.5,
+            socket_timeout=5,
+        )
+
+    def call(self, call: Call) -> Outcome:
+        if not isinstance(call, Read | Write | Append | Add | CompareAndSet):
+            raise NotImplementedError(call)
+        self.note_primary(call.key)
+        outcome = self.execute(call)
+        self.note_primary(call.key)  # The driver may have followed a redirection.
+        return outcome
+
+    def note_primary(self, key: str) -> None:
+        self.asked = self.names[self.cluster.get_node_from_key(key).name]
+
+    def execute(self, call: Read | Write | Append | Add | CompareAndSet) -> Outcome:
+        match call:
+            case Read(key=key):
+                return Ok((numbers(self.cluster.eval(READ, 1, key)),))
+            case Write(key=key, value=value):
+                self.cluster.set(key, value)
+            case Append(key=key, element=element) | Add(key=key, element=element):
+                self.cluster.rpush(key, element)
+            case CompareAndSet(key=key, expected=expected, replacement=replacement):
+                old = "" if expected is None else expected
+                return Ok((numbers(self.cluster.eval(COMPARE_AND_SET, 1, key, old, replacement)),))
+        return Ok()
+
+    def close(self) -> None:
+        self.cluster.close()
+
+
+def numbers(answer: Any) -> Any:
+    """Convert a text answer to an int or a list of ints; ``None`` stays ``None``."""
+    if isinstance(answer, list):
+        return list(map(int, answer))
+    return None if answer is None else int(answer)
+
+
+class Cluster(System):
+    network = "hosts"
+    ports = {"client": PORT}
+    smart_clients = True
+    workloads = ("register", "set-full", "set")
+    default_nodes = 2 * SHARDS
+    cluster_sizes = (2 * SHARDS, SHARDS)
+    variants = {"rewrite_bytes": (4096,)}
+    promises = "linearizable"  # Valkey does not promise it; this shows what a failover can lose.
+    refusals = (ClusterDownError,)
+    target_files = ("appendonlydir/*.aof",)
+    log_alarms = ("BUG REPORT START",)
+
+    flavor: Literal["valkey", "redis"] = "valkey"
+    failover: Literal["manual", "automatic"] = "manual"
+    appendfsync: Literal["always", "everysec", "no"] = "always"
+    rewrite_bytes: int = 64 * 2**20  # From this size on, the append-only file is rewritten.
+
+    def program(self, kind: str) -> str:
+        installer = "conda install -c conda-forge"
+        package = f"{self.flavor}-server"
+        return find_program(f"{self.flavor}-{kind}", package=package, installer=installer)
+
+    def command(self, node: Node) -> list[str]:
+        return [
+            self.program("server"),
+            *("--bind", node.host, "--port", str(PORT), "--protected-mode", "no"),
+            *("--appendonly", "yes", "--appendfsync", self.appendfsync),
+            *("--auto-aof-rewrite-min-size", str(self.rewrite_bytes)),
+            *("--repl-diskless-sync-delay", "0"),
+            *("--cluster-enabled", "yes", "--cluster-node-timeout", "1000"),
+            *("--cluster-require-full-coverage", "no"),  # Or one lost shard would stop them all.
+            *("--cluster-replica-no-failover", "yes" if self.failover == "manual" else "no"),
+        ]
+
+    def connect(self, node: Node) -> Client:
+        return Client(node)
+
+    def ready(self, node: Node) -> None:
+        with direct(node.host) as server:
+            server.ping()
+
+    def setup(self, nodes: Sequence[Node]) -> None:
+        addresses = (f"{node.host}:{PORT}" for node in nodes)
+        replicas = max(0, len(nodes) // SHARDS - 1)
+        nodes[0].run(
+            *(self.program("cli"), "--cluster", "create", *addresses),
+            *("--cluster-replicas", replicas, "--cluster-yes"),
+        )
+
+    def status(self, node: Node) -> Iterator[Status]:
+        with direct(node.host) as server:
+            while True:
+                yield Status(role=server.info("replication")["role"])
+
+    def unsettled(self, nodes: Sequence[Node]) -> str | None:
+        for node in nodes:
+            with direct(node.host) as server:
+                cluster = server.execute_command("CLUSTER INFO")
+                replication = server.info("replication")
+            if cluster["cluster_state"] != "ok" or cluster["cluster_slots_ok"] != "16384":
+                return f"{node.name} does not reach all shards"
+            if replication.get("master_link_status", "up") != "up":
+                return f"{node.name} does not replicate from its primary"
+        return None
+
+    # --- what operators do -----------------------------------------------------
+
+    @fault
+    def rewrite_log(self, node: Node) -> None:
+        """The node rewrites its append-only file in the background."""
+        with direct(node.host) as server:
+            server.bgrewriteaof()
+
+    @fault
+    def fail_over(self, node: Node) -> str:
+        """A replica in the node's shard catches up with its primary, and takes its place."""
+        with direct(primary_of(node)) as primary:
+            replica = primary.info("replication").get("slave0")
+        if replica is None:
+            raise RuntimeError(f"the shard of {node.name} has no replica")
+        with direct(replica["ip"]) as server:
+            server.execute_command("CLUSTER FAILOVER")
+        return f"the replica at {replica['ip']} was told to take over"
+
+    @fault
+    def migrate_slot(self, node: Node, nodes: Sequence[Node]) -> str:
+        """The slot with the busiest key of the node's shard moves to the next shard."""
+        hosts, own = sorted(set(map(primary_of, nodes))), primary_of(node)
+        with ExitStack() as stack:
+            primaries = {host: stack.enter_context(direct(host)) for host in hosts}
+            # After a migration that broke off, two shards hold keys of a slot; that goes first.
+            for host, server in primaries.items():
+                lines = server.execute_command("CLUSTER NODES")
+                for begun in lines[f"{host}:{PORT}"]["migrations"]:
+                    if begun["state"] == "migrating":
+                        (target,) = (at for at in lines if lines[at]["node_id"] == begun["node_id"])
+                        return migrate(int(begun["slot"]), host, target.partition(":")[0])
+            source = primaries[own]
+            if not (keys := source.keys()):
+                raise RuntimeError(f"the shard of {node.name} has no keys")
+            busiest = min(keys, key=lambda key: source.object("idletime", key))
+            slot = source.execute_command("CLUSTER KEYSLOT", busiest)
+        return migrate(slot, own, hosts[hosts.index(own) - 1])
+
+
+def direct(host: str) -> Any:
+    """Return a client of one server, which follows no redirection."""
+    return Valkey(host, PORT, decode_responses=True, socket_timeout=1)
+
+
+def primary_of(node: Node) -> str:
+    """Return the host of the primary in the shard of ``node``."""
+    with direct(node.host) as server:
+        return str(server.info("replication").get("master_host", node.host))
+
+
+def migrate(slot: int, source_host: str, target_host: str) -> str:
+    """Move a slot by the steps that the documentation of CLUSTER SETSLOT gives."""
+    with direct(source_host) as source, direct(target_host) as target:
+        source_id, target_id = (it.execute_command("CLUSTER MYID") for it in (source, target))
+        target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source_id)
+        source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target_id)
+        while keys := source.execute_command("CLUSTER GETKEYSINSLOT", slot, 100):
+            source.migrate(target_host, PORT, keys, 0, timeout=500, replace=True)
+        for server in (target, source):
+            server.execute_command("CLUSTER SETSLOT", slot, "NODE", target_id)
+    return f"slot {slot} moved from {source_host} to {target_host}"
+
+
+system = Cluster()
