@@ -53,10 +53,7 @@ def means_for(command: Sequence[str]) -> Means:
     is_wrapper = Path(command[0]).name in _WRAPPERS
     for word in _words(command)[1:] if is_wrapper else command[:1]:
         if (build := _build_of(word)) is not None:
-            why = f"{Path(word).name} {build.value}"
-            if build is Build.TCMALLOC:
-                return Means("no means", lambda _: f"{why}, and {_CPP_DEADLINES}")
-            return _vdso_means(why)
+            return _means_without_library(Path(word).name, build)
     if is_wrapper or not _is_binary(command[0]):
         return CLOCK_MEANS
     why = f"{Path(command[0]).name} uses the C library"
@@ -65,7 +62,10 @@ def means_for(command: Sequence[str]) -> Means:
     )
 
 
-def _vdso_means(why: str) -> Means:
+def _means_without_library(program: str, build: Build) -> Means:
+    why = f"{program} {build.value}"
+    if build is Build.TCMALLOC:
+        return Means("no means", lambda _: f"{why}, and {_CPP_DEADLINES}")
     return Means(f"the vDSO, since {why}", lambda _: (it := vdso_obstacle()) and f"{why}, and {it}")
 
 

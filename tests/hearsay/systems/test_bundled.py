@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
+import re
 from pathlib import Path
 
 import pytest
@@ -61,7 +62,7 @@ def test_a_system_names_what_is_not_installed(
     with pytest.raises(Raised, match=f"(apt install|conda-forge) {PACKAGES[name]}") as raised:
         in_time(load_system(name).command, node(tmp_path), seconds=5)
     # The error points to a line of the system's file, even though that file is part of Hearsay.
-    assert f"bundled/{name.partition('_')[0]}.py:" in str(raised.value)
+    assert re.search(rf"bundled/{name.partition('_')[0]}\w*\.py:", str(raised.value))
 
 
 def test_maelstrom_asks_for_the_program_to_run(tmp_path: Path) -> None:
