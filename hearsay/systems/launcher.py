@@ -22,11 +22,16 @@ import select
 import signal
 import socket
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from pathlib import Path
 from typing import Final
 
-from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
+from hearsay.system_under_test.processes.linux import (
+    call_libc,
+    memfd_create,
+    pidfd_open,
+    pidfd_send_signal,
+)
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
 from hearsay.system_under_test.processes.owner import as_user, read_as_owner
 from hearsay.system_under_test.processes.ports import takes_datagrams
@@ -41,6 +46,8 @@ SWEEPS_MAX: Final = 100
 
 FAKETIME_LEFTOVERS: Final = ("/dev/shm/faketime_shm_{}", "/dev/shm/sem.faketime_sem_{}")  # noqa: S108
 """What libfaketime names after the first process that loads it, and leaves if that is killed."""
+
+IPC_RMID: Final = 0
 
 CANNOT: Final = "hearsay: the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
@@ -105,6 +112,7 @@ def _leave_guard(program: int, harness: int, listens: str, pipes: Sequence[int])
 
     A double fork keeps it from being a child of that program.
     """
+    older = _segments_of(program)  # An earlier process may have had the same number.
     if (between := os.fork()) != 0:
         os.waitpid(between, 0)
         return
@@ -114,7 +122,7 @@ def _leave_guard(program: int, harness: int, listens: str, pipes: Sequence[int])
         try:
             for pipe in pipes:  # They must end with the program.
                 os.close(pipe)
-            _guard(program, harness, (host, int(port)))
+            _guard(program, harness, (host, int(port)), older)
         except Exception as error:  # noqa: BLE001  No program may run without its guard.
             print(CANNOT, repr(error), file=sys.stderr, flush=True)
             _kill(program)
@@ -123,7 +131,7 @@ def _leave_guard(program: int, harness: int, listens: str, pipes: Sequence[int])
     os._exit(0)
 
 
-def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
+def _guard(program: int, harness: int, address: tuple[str, int], older: Set[int]) -> None:
     try:
         # A program that changes its user no longer gets a signal when its parent ends.  These
         # descriptors always notify the guard when the program or the harness ends.
@@ -145,6 +153,25 @@ def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
         for leftover in FAKETIME_LEFTOVERS:
             with contextlib.suppress(OSError):  # Most programs have none.
                 Path(leftover.format(pid)).unlink()
+    for segment in _segments_of(program) - older:
+        with contextlib.suppress(OSError):
+            call_libc("shmctl", segment, IPC_RMID, 0)
+
+
+def _segments_of(creator: int) -> set[int]:
+    """Return the IDs of the System V shared memory that process ``creator`` made and nobody uses.
+
+    It would outlast its users until the machine restarts, and a machine has only 4,096 segments.
+    """
+    try:
+        rows = [line.split() for line in Path("/proc/sysvipc/shm").read_text().splitlines()[1:]]
+    except FileNotFoundError:  # This kernel has none.
+        return set()
+    return {
+        int(segment)
+        for _, segment, _, _, made_by, _, users, *_ in rows
+        if int(made_by) == creator and users == "0"
+    }
 
 
 def _watch(program_end: int, harness_end: int, address: tuple[str, int]) -> None:

@@ -14,6 +14,7 @@ import pytest
 
 from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.systems import launcher
 from hearsay.systems.faults import fake_time
 from hearsay.systems.interface.node import Node
@@ -148,6 +149,25 @@ async def test_shared_memory_of_libfaketime_goes_with_a_killed_node(
             pytest.skip("this libfaketime shares no memory")
         await system.kill(system.nodes[0])
         assert not any(file.exists() for file in files)
+
+
+async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: Path) -> None:
+    def creators() -> list[int]:
+        rows = Path("/proc/sysvipc/shm").read_text().splitlines()[1:]
+        return [int(row.split()[4]) for row in rows]
+
+    makes_one = "import ctypes; ctypes.CDLL(None).shmget(0, 56, 0o600)\n"
+    system, mark = run_of(makes_one + LISTENS, tmp_path)
+    ours = call_libc("shmget", 0, 56, 0o600)
+    try:
+        async with system:
+            (pid,) = survivors(mark)
+            assert pid in creators()
+            await system.kill(system.nodes[0])
+            assert pid not in creators()
+            assert os.getpid() in creators()
+    finally:
+        call_libc("shmctl", ours, launcher.IPC_RMID, 0)
 
 
 @pytest.mark.parametrize("user", ["", CHANGES_USER] if os.getuid() == 0 else [""])
