@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar, assert_never
 
 from hearsay.nemesis.errors import Missed, UnsupportedFault
-from hearsay.nemesis.fault import Fault, HealAll, LosePower, Shun, kind_of
+from hearsay.nemesis.fault import Fault, HealAll, Kill, LosePower, Shun, kind_of
 from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
@@ -25,6 +25,7 @@ from hearsay.system_under_test.control import (
     Pausable,
     Reconfigurable,
     Skewable,
+    SlowToKill,
     SlowToStart,
     Staffed,
     SystemUnderTest,
@@ -101,6 +102,9 @@ async def inject(
         case LosePower():
             hit = outage.choose(fault, scene)
             did = [await fault.do_at_once(hit.nodes, capable)]
+        case Kill() if isinstance(system, SlowToKill):
+            hit, did = outage.choose(fault, scene), [Evidence(effect=True)]
+            await system.kill_at_once(hit.nodes)
         case NodeFault():
             hit, did = await _hit(fault, outage.choose(fault, scene), system)
         case HealAll():

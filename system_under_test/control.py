@@ -94,6 +94,13 @@ class SlowToStart(Protocol):
 
 
 @runtime_checkable
+class SlowToKill(Protocol):
+    """A system whose other nodes would live on for a while if each ``kill`` had to be awaited."""
+
+    async def kill_at_once(self, nodes: Collection[NodeId]) -> None: ...
+
+
+@runtime_checkable
 class Killable(Protocol):
     async def kill(self, node: NodeId) -> None:
         """Kill the node's process (SIGKILL); return when it is dead."""

@@ -136,6 +136,10 @@ class GuardedSystem:
         """Prepare the system; raise ``UserCodeFailed`` if ``System.setup`` fails."""
         await self._must(self.system.setup, nodes, seconds=SETUP_MAX_S)
 
+    async def bootstrap(self, nodes: Sequence[Node]) -> None:
+        """Prepare a restart of all nodes; raise ``UserCodeFailed`` if ``System.bootstrap`` does."""
+        await self._must(self.system.bootstrap, nodes, seconds=SETUP_MAX_S)
+
     async def teardown(self, nodes: Sequence[Node]) -> None:
         """Call the user's ``System.teardown``; if it fails, record that with ``blame``."""
         try:

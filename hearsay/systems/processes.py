@@ -162,6 +162,7 @@ class SystemRunner(Linked, Machines, Operator):
         self._crashes = {}
         self._disks = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
+        self._bootstrap: asyncio.Task[None] | None = None
         self._serving: set[str] = set()
         self._bypasses = Bypasses(
             self._first_processes if isinstance(self._network, Proxies) else dict
@@ -208,6 +209,8 @@ class SystemRunner(Linked, Machines, Operator):
         await self.polling.close()
         await all_of(points.disarm() for points in self._crashes.values())
         await asyncio.gather(*map(self._stop_starting, self.nodes), return_exceptions=True)
+        if self._bootstrap is not None:
+            await asyncio.gather(self._bootstrap, return_exceptions=True)
         left = itertools.chain.from_iterable(self._unfinished.values())
         await all_of(client.close() for connections in left for client in connections.values())
         if self._elsewhere is not None:
@@ -321,6 +324,10 @@ class SystemRunner(Linked, Machines, Operator):
         self._serving.discard(node)
         await self._require_silence(node)
 
+    async def kill_at_once(self, nodes: Collection[NodeId]) -> None:
+        """Kill ``nodes`` side by side: one that outlived another could save what that has lost."""
+        await all_of(map(self.kill, nodes))
+
     async def terminate(self, node: NodeId) -> None:
         await self._stop_starting(node)
         self.polling.end(node)
@@ -400,6 +407,7 @@ class SystemRunner(Linked, Machines, Operator):
                 task.cancel()
 
     async def _start_side_by_side(self, nodes: Sequence[NodeId]) -> None:
+        self._bootstrap_after_outage()
         for node in nodes:
             if node not in self._starting or self._starting[node].done():
                 await self._stop_starting(node)
@@ -415,6 +423,16 @@ class SystemRunner(Linked, Machines, Operator):
         ended = [node for node in starts if node in self._starting and starts[node].done()]
         await asyncio.gather(*map(self._starting.pop, ended))
 
+    def _bootstrap_after_outage(self) -> None:
+        """Begin ``System.bootstrap`` if no node runs or starts; each start waits for its end."""
+        if not (self._is_set_up and overrides(self.guarded.system, "bootstrap")):
+            return
+        is_going_on = self._bootstrap is not None and not self._bootstrap.done()
+        if not (is_going_on or self.running_nodes() or self.starting()):
+            for supply in self._supplies.values():
+                supply.rest()
+            self._bootstrap = asyncio.create_task(self.guarded.bootstrap(self._direct))
+
     async def _stop_starting(self, node: NodeId) -> None:
         """Cancel the start of ``node`` if it is still going on by itself."""
         if self._starting.get(node) is asyncio.current_task():
@@ -427,6 +445,8 @@ class SystemRunner(Linked, Machines, Operator):
                     start.result()
 
     async def _start(self, node: NodeId) -> None:
+        if self._bootstrap is not None:
+            await asyncio.shield(self._bootstrap)  # A kill ends this start, but not the others.
         member = self._members[node]
         at = member.node
         if self._is_damaged(node) and not member.running:

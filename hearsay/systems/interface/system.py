@@ -277,6 +277,16 @@ class System(abc.ABC):
         del nodes
         return None
 
+    def bootstrap(self, nodes: Sequence[Node]) -> object:
+        """Do what an operator must do when all nodes are down, before the first one restarts.
+
+        Override this if your cluster cannot form again by itself: compare the files of the nodes,
+        say, and mark the one that ``command`` shall start as the founder.  No node runs meanwhile,
+        and what this method writes is durable.  It is not called before the first start of a run.
+        """
+        del nodes
+        return None
+
     def teardown(self, nodes: Sequence[Node]) -> object:
         """Clean up after the run, while the nodes still run."""
         del nodes

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import sys
+import threading
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -137,3 +140,44 @@ def test_wrong_roles_and_limits_are_refused(
 ) -> None:
     with pytest.raises(BadInput, match=said):
         nodes_of(typed, type("Wrong", (Sharded,), attributes)())
+
+
+async def test_no_node_outlives_another_when_all_are_killed(tmp_path: Path) -> None:
+    meeting = threading.Barrier(2)
+
+    class Meeting(Together):
+        def kill(self, node: Node) -> None:
+            del node
+            meeting.wait(timeout=15)
+
+    async with SystemRunner(Meeting(), 2, tmp_path, random.Random(1)) as system:
+        await inject(Kill(All()), system, random.Random(1))
+        assert not system.running_nodes()
+
+
+class Bootstrapped(Together):
+    """Its nodes do not wait for each other; it notes what Hearsay asks for."""
+
+    def __init__(self) -> None:
+        self.asked: list[str] = []
+
+    def command(self, node: Node) -> list[str]:
+        self.asked.append(node.name)
+        return [sys.executable, "-Sc", WAITS_FOR_ALL, str(node.port())]
+
+    def bootstrap(self, nodes: Sequence[Node]) -> None:
+        self.asked.append(f"bootstrap of {len(nodes)}")
+
+
+async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_path: Path) -> None:
+    own = Bootstrapped()
+    async with SystemRunner(own, 2, tmp_path, random.Random(1)) as system:
+        first, second = system.nodes
+        await system.kill(first)
+        await system.start(first)
+        assert sorted(own.asked) == ["n0", "n0", "n1"]
+        own.asked.clear()
+        await system.kill(first)
+        await system.kill(second)
+        await asyncio.gather(system.start(first), system.start(second))
+        assert (own.asked[0], sorted(own.asked[1:])) == ("bootstrap of 2", ["n0", "n1"])
