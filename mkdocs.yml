@@ -58,6 +58,7 @@ nav:
       - databases/postgres.md
       - databases/postgres_failover.md
       - databases/mariadb.md
+      - databases/galera.md
       - databases/mongodb.md
       - databases/nats.md
       - databases/pysyncobj.md

@@ -46,6 +46,7 @@ class Entry:
 SYSTEMS: Final[Mapping[str, Entry]] = {
     "etcd": Entry(module="hearsay.systems.bundled.etcd"),
     "etcd_lock": Entry(module="hearsay.systems.bundled.etcd_lock"),
+    "galera": Entry(module="hearsay.systems.bundled.galera"),
     "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom"),
     "mariadb": Entry(module="hearsay.systems.bundled.mariadb"),
     "mongodb": Entry(module="hearsay.systems.bundled.mongodb"),

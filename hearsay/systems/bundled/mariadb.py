@@ -4,10 +4,12 @@
 
 It supports workloads with reads, writes and transactions.  The default isolation is repeatable
 read, as in MariaDB itself.  That level is judged as snapshot isolation, because its transactions
-read from snapshots.  With the setting isolation=serializable, MariaDB really is serializable.
+read from snapshots.  It really is so with the setting snapshot_isolation=yes, and with
+isolation=serializable MariaDB is serializable.
 """
 
-from typing import Literal
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Literal
 
 import pymysql
 
@@ -20,16 +22,21 @@ from hearsay import (
     Step,
     System,
     Write,
+    fault,
     find_program,
     in_steps,
 )
 
+# The installer can create a user only after it has loaded the privileges.
 SCHEMA = """
-create database if not exists hearsay;
-create table if not exists hearsay.kv (k varchar(64) primary key, number bigint, list longtext);
-create user if not exists client@'%' identified by '';
+flush privileges;
+create database hearsay;
+create table hearsay.kv (k varchar(64) primary key, number bigint, list longtext);
+create user client@'%';
 grant all on hearsay.* to client@'%';
+grant reload, super on *.* to client@'%';
 """
+
 PROMISES = {
     "read-committed": "read-committed",
     "repeatable-read": "snapshot-isolation",
@@ -37,15 +44,27 @@ PROMISES = {
 }
 
 
+def open_connection(node: Node, seconds: float | None = None) -> Any:
+    return pymysql.connect(
+        host=node.host,
+        port=node.port("client"),
+        user="client",
+        database="hearsay",
+        read_timeout=seconds,
+        ssl_disabled=True,  # Otherwise each connection loads the machine's certificates.
+    )
+
+
+def ask(node: Node, statement: str) -> Any:
+    """Return the rows of one statement, which gets a connection of its own."""
+    with open_connection(node, seconds=4) as connection, connection.cursor() as cursor:
+        cursor.execute(statement)
+        return cursor.fetchall()
+
+
 class Client:
     def __init__(self, node: Node) -> None:
-        self.connection = pymysql.connect(
-            host=node.host,
-            port=node.port(),
-            user="client",
-            database="hearsay",
-            ssl_disabled=True,  # Otherwise each connection loads the machine's certificates.
-        )
+        self.connection = open_connection(node)
 
     def call(self, call: Call) -> Outcome:
         self.connection.begin()
@@ -80,10 +99,17 @@ class Client:
 
 class MariaDB(System):
     user = "mysql"  # MariaDB refuses to run as root.
-    refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
     target_files = ("data/ib_logfile0",)
-    workloads, default_workload, default_nodes = STEP_WORKLOADS, "mini", 1
+    log_alarms: Sequence[str] = ("Assertion .* failed", r"\[ERROR\] .* got signal")
+    # Write conflicts, lock time-outs and deadlocks: none of these transactions commits.
+    refusals: Sequence[int] = (1020, 1205, 1213)
+    workloads: Sequence[str] = tuple(dict.fromkeys(("mini", "append", "wr", *STEP_WORKLOADS)))
+    default_nodes = 1
+    variants: Mapping[str, Sequence[object]] = {"isolation": ("serializable", "read-committed")}
+
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
+    snapshot_isolation: bool = False  # innodb_snapshot_isolation; on by default from 11.6.2.
+    flush: int = 1  # innodb_flush_log_at_trx_commit: 1 syncs, 2 only writes, 0 does neither.
 
     @property
     def promises(self) -> str:
@@ -91,25 +117,64 @@ class MariaDB(System):
 
     def command(self, node: Node) -> list[str]:
         if len(node.members) > 1:
-            raise ValueError("this system sets up no replication between nodes: use --nodes 1")
-        data, schema = node.directory / "data", node.directory / "schema.sql"
+            raise ValueError("this system has no replication: use --nodes 1, or --system galera")
+        if not node.starts:
+            self.install(node)
+        return self.server(node)
+
+    def install(self, node: Node) -> None:
+        """Create the node's data, with the table and the user of the clients."""
+        schema = node.directory / "schema.sql"
         schema.write_text(SCHEMA)
         install = find_program("mariadb-install-db", package="mariadb-server")
-        if not node.starts:
-            node.run(install, "--no-defaults", f"--datadir={data}", "--skip-test-db")
+        node.run(install, *self.storage(node), "--skip-test-db", f"--extra-file={schema}")
+
+    def storage(self, node: Node) -> list[str]:
+        """Return the options that the installer and the server share."""
         return [
-            *(find_program("mariadbd", package="mariadb-server"), "--no-defaults"),
-            *(f"--datadir={data}", f"--init-file={schema}"),
+            "--no-defaults",
+            f"--datadir={node.directory / 'data'}",
+            "--tmpdir=.",  # A server that starts deletes all temporary tables there, even others'.
+            "--innodb-buffer-pool-size=32M",
+            "--innodb-log-file-size=8M",
+        ]
+
+    def server(self, node: Node) -> list[str]:
+        return [
+            find_program("mariadbd", package="mariadb-server"),
+            *self.storage(node),
+            f"--bind-address={node.host}",
+            f"--port={node.port('client')}",
             "--socket=socket",  # Relative to --datadir: an absolute path may be too long.
-            *(f"--port={node.port()}", f"--bind-address={node.host}", "--skip-name-resolve"),
-            *("--innodb-lock-wait-timeout=1", f"--transaction-isolation={self.isolation.upper()}"),
+            "--skip-name-resolve",
+            f"--transaction-isolation={self.isolation.upper()}",
+            f"--innodb-snapshot-isolation={self.snapshot_isolation:d}",
+            f"--innodb-flush-log-at-trx-commit={self.flush}",
+            "--innodb-lock-wait-timeout=1",
         ]
 
     def connect(self, node: Node) -> Client:
         return Client(node)
 
-    def ready(self, node: Node) -> None:
-        self.connect(node).close()
+    def ready(self, node: Node) -> object:
+        return ask(node, "select 1")
+
+    @fault
+    def optimize_table(self, node: Node) -> None:
+        """The node rebuilds the table."""
+        ask(node, "optimize table kv")
+
+    @fault
+    def flush_logs(self, node: Node) -> None:
+        """The node writes its logs to disk, and opens them anew."""
+        ask(node, "flush logs")
+
+    @fault
+    def backup(self, node: Node) -> Iterator[None]:
+        """The node holds back all writes, so that its files could be copied."""
+        with open_connection(node, seconds=4) as connection:  # The lock ends with the connection.
+            connection.query("flush tables with read lock")
+            yield
 
 
 system = MariaDB()

@@ -27,6 +27,7 @@ from hearsay import (
     System,
     Txn,
     Write,
+    fault,
     find_program,
     in_steps,
 )
@@ -36,7 +37,6 @@ PROMISES = {
     "repeatable-read": "strong-snapshot-isolation",
     "serializable": "serializable",
 }
-COPY = 'until [ -e data/PG_VERSION ] || "$0" -d "$1" -D data -R -N -c fast; do sleep 0.2; done'
 
 
 def open_connection(address: str, isolation: str = "read-committed") -> Any:
@@ -46,10 +46,25 @@ def open_connection(address: str, isolation: str = "read-committed") -> Any:
     return connection
 
 
+def ask(node: Node, statement: str, *arguments: object) -> Any:
+    """Execute one statement at this very node; return its first value, if it has one."""
+    with psycopg.connect(
+        host=node.host,
+        port=node.port(),
+        user="postgres",
+        autocommit=True,
+        connect_timeout=3,
+        options="-c statement_timeout=3s",
+    ) as connection:
+        cursor = connection.execute(statement, arguments)
+        return cursor.fetchall()[0][0] if cursor.description else None
+
+
 class Client:
     def __init__(self, node: Node, primary: str, isolation: str, reads: str) -> None:
         self.writing = self.reading = self.connection = open_connection(primary, isolation)
-        self.own, self.primary = node.name, {node.address_of(n): n for n in node.members}[primary]
+        self.own = node.name
+        self.primary = next(name for name in node.members if node.address_of(name) == primary)
         if reads == "replica":  # Replicas do not support serializable transactions.
             own = isolation.replace("serializable", "repeatable-read")
             self.reading = open_connection(f"{node.host}:{node.port()}", own)
@@ -90,14 +105,19 @@ class Client:
 
 class Postgres(System):
     user = "postgres"  # PostgreSQL refuses to run as root.
-    refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     target_files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
-    workloads, default_workload, default_nodes = STEP_WORKLOADS, "append", 1
+    refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
+    workloads = tuple(dict.fromkeys(("append", "set-full", "wr", *STEP_WORKLOADS)))
+    default_nodes = 1
+    cluster_sizes: Sequence[int] = (1, 2)
+    variants = {"isolation": ("repeatable-read", "read-committed"), "wal": ("2MB",)}
+
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
     fsync: bool = True
     synchronous_commit: bool = True
+    wal: str = "1GB"  # max_wal_size: the less, the more often there is a checkpoint.
 
     @property
     def promises(self) -> str:
@@ -107,54 +127,88 @@ class Postgres(System):
 
     def primary_of(self, node: Node) -> str:
         """Return the address of the primary."""
-        return node.address_of(next(iter(node.members)))
+        return node.address_of("n0")
 
     def command(self, node: Node) -> list[str]:
+        server = find_program("postgres", package="postgresql")
         data = node.directory / "data"
+        if not node.starts and node.name == "n0":
+            self.install(node)
+        elif not node.starts and node.wipes:
+            copy = find_program("pg_basebackup", package="postgresql")
+            source = f"postgresql://postgres@{self.primary_of(node)}"
+            node.run(copy, "-d", source, "-D", data, "-R", "--no-sync", "--checkpoint=fast")
         (data / "postmaster.pid").unlink(missing_ok=True)  # A power loss may have emptied it.
-        server = [find_program("postgres", package="postgresql"), "-D", str(data)]
-        server += ["-p", str(node.port()), "-h", node.host, "-k", ""]
-        # Keep enough WAL for a replica that was cut off, and let the replica retry quickly.
-        server += ["-c", "wal_keep_size=1GB", "-c", "wal_retrieve_retry_interval=100ms"]
-        # After a crash, sync the file system at once, and not a thousand files one by one.
-        server += ["-c", "recovery_init_sync_method=syncfs"]
-        server += ["-c", "deadlock_timeout=50ms"]  # Abort a deadlock before its clients time out.
-        server += ["-c", f"fsync={self.fsync}"]
-        server += ["-c", f"synchronous_commit={self.synchronous_commit}"]
-        if node.name == next(iter(node.members)):
-            initdb = find_program("initdb", package="postgresql")
-            if not node.starts:
-                node.run(initdb, "-D", data, "-Upostgres", "-Atrust", "-EUTF8", "--no-locale", "-N")
-                with (data / "pg_hba.conf").open("a") as rules:  # Other hosts may connect, too.
-                    rules.write("host all,replication all samenet trust\n")
-            return server
-        copy = find_program("pg_basebackup", package="postgresql")
-        primary = f"postgresql://postgres@{self.primary_of(node)}"
-        return ["sh", "-c", f'{COPY}; shift; exec "$@"', copy, primary, *server]
+        settings = {
+            "listen_addresses": node.host,
+            "port": node.port(),
+            "unix_socket_directories": "",
+            "dynamic_shared_memory_type": "mmap",  # A kill would leave files in /dev/shm.
+            "fsync": self.fsync,
+            "synchronous_commit": self.synchronous_commit,
+            "max_wal_size": self.wal,
+            "deadlock_timeout": "50ms",  # Abort a deadlock before its clients time out.
+            # After a crash, sync the file system at once, and not a thousand files one by one.
+            "recovery_init_sync_method": "syncfs",
+            # Keep enough WAL for a replica that was cut off, and let the replica retry quickly.
+            "wal_keep_size": "1GB",
+            "wal_retrieve_retry_interval": "100ms",
+            "primary_conninfo": f"postgresql://postgres@{node.address_of('n0')}",
+        }
+        return [server, "-D", str(data), *(f"--{name}={it}" for name, it in settings.items())]
+
+    def install(self, primary: Node) -> None:
+        """Create the data of the primary; at the beginning, give each replica a copy."""
+        initdb, data = find_program("initdb", package="postgresql"), primary.directory / "data"
+        options = ("--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "--wal-segsize=1")
+        primary.run(initdb, "-D", data, "--username=postgres", *options)
+        with (data / "pg_hba.conf").open("a") as rules:  # Other hosts may connect, too.
+            rules.write("host all,replication all samenet trust\n")
+        for replica in () if primary.wipes else primary.peers:
+            copy = primary.directory.with_name(replica) / "data"
+            primary.run("cp", "-a", data, copy)
+            primary.run("touch", copy / "standby.signal")
 
     def connect(self, node: Node) -> Client:
         return Client(node, self.primary_of(node), self.isolation, self.reads)
 
     def ready(self, node: Node) -> None:
-        open_connection(f"{node.host}:{node.port()}").close()
+        ask(node, "select 1")
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        with open_connection(self.primary_of(nodes[0])) as primary:
-            primary.execute("create table kv (k text primary key, number bigint, list bigint[])")
+        ask(nodes[0], "create table kv (k text primary key, number bigint, list bigint[])")
 
     def leader(self, nodes: Sequence[Node]) -> Node:
         return nodes[0]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         """Say which replica lags behind the primary; return ``None`` if all have caught up."""
-        with open_connection(self.primary_of(nodes[0])) as primary:
-            (written,) = primary.execute("select pg_current_wal_flush_lsn()").fetchone()
-        for node in nodes[1:]:
-            with open_connection(f"{node.host}:{node.port()}") as replica:
-                question = "select pg_last_wal_replay_lsn() >= %s::pg_lsn"
-                if not replica.execute(question, [written]).fetchone()[0]:
-                    return f"{node.name} has not caught up with {nodes[0].name}"
+        primary, *replicas = nodes
+        written = ask(primary, "select pg_current_wal_flush_lsn()")
+        for replica in replicas:
+            if not ask(replica, "select pg_last_wal_replay_lsn() >= %s::pg_lsn", written):
+                return f"{replica.name} has not caught up with {primary.name}"
         return None
+
+    @fault
+    def checkpoint(self, node: Node) -> None:
+        """The node writes all changed pages to disk."""
+        ask(node, "checkpoint")
+
+    @fault(target="leader")
+    def vacuum_full(self, node: Node) -> None:
+        """The primary rewrites the table, and serves nobody meanwhile."""
+        ask(node, "vacuum full kv")
+
+    @fault(target="leader")
+    def reindex(self, node: Node) -> None:
+        """The primary builds a new index of the keys, while clients go on."""
+        ask(node, "reindex table concurrently kv")
+
+    @fault(target="leader")
+    def switch_wal(self, node: Node) -> None:
+        """The primary begins a new file of its write-ahead log."""
+        ask(node, "select pg_switch_wal()")
 
 
 system = Postgres()

@@ -29,7 +29,10 @@ def answers(address: str) -> bool:
 
 class PostgresWithFailover(postgres.Postgres):
     default_nodes = 2
+    cluster_sizes = (2,)
+
     synchronous: bool = False
+
     has_failed_over = False
 
     def primary_of(self, node: Node) -> str:
@@ -45,10 +48,8 @@ class PostgresWithFailover(postgres.Postgres):
             raise ValueError("there must be a primary and one replica: use --nodes 2")
         super().setup(nodes)
         if self.synchronous:
-            with postgres.open_connection(self.primary_of(nodes[0])) as primary:
-                primary.autocommit = True
-                primary.execute("alter system set synchronous_standby_names = '*'")
-                primary.execute("select pg_reload_conf()")
+            postgres.ask(nodes[0], "alter system set synchronous_standby_names = '*'")
+            postgres.ask(nodes[0], "select pg_reload_conf()")
         self.watcher.start()
 
     def watch(self, primary: Node, replica: Node) -> None:
