@@ -65,6 +65,8 @@ nav:
       - findings/pysyncobj.md
       - databases/redis.md
       - databases/valkey_cluster.md
+      - databases/rabbitmq.md
+      - databases/zookeeper.md
   - Coming from Maelstrom: maelstrom.md
   - Hearsay as a library: library.md
   - In your own tests: pytest.md

@@ -56,8 +56,10 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         module="hearsay.systems.bundled.postgres_failover", needs_proxies=True
     ),
     "pysyncobj": Entry(module="hearsay.systems.bundled.pysyncobj"),
+    "rabbitmq": Entry(module="hearsay.systems.bundled.rabbitmq"),
     "redis": Entry(module="hearsay.systems.bundled.redis"),
     "valkey_cluster": Entry(module="hearsay.systems.bundled.valkey_cluster"),
+    "zookeeper": Entry(module="hearsay.systems.bundled.zookeeper"),
     BUILT_IN: Entry(
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",

@@ -56,7 +56,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     BUNDLED: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
-    | {"bson", "valkey"},
+    | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
     "hearsay.kernel_cache": {"numba"},
     "hearsay.compiler": {"hearsay.kernel_cache", "hearsay.wall_clock", "numba", "numpy"},

@@ -22,8 +22,10 @@ DRIVERS = {
     "nats": "nats",
     "postgres": "psycopg",
     "postgres_failover": "psycopg",
+    "rabbitmq": "pika",
     "redis": "redis",
     "valkey_cluster": "valkey",
+    "zookeeper": "kazoo",
 }
 PACKAGES = {
     "etcd": "etcd-server",
@@ -34,8 +36,10 @@ PACKAGES = {
     "nats": "nats-server",
     "postgres": "postgresql",
     "postgres_failover": "postgresql",
+    "rabbitmq": "rabbitmq-server",
     "redis": "redis-server",
     "valkey_cluster": "valkey-server",
+    "zookeeper": "zookeeper",
 }
 
 
