@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from pathlib import Path
 
 from hearsay.errors import EnvironmentFailure
 
@@ -22,3 +23,10 @@ def require_linux() -> None:
             "real nodes need Linux (a container or virtual machine will do), but 'hearsay simulate'"
             " and 'hearsay check' work here"
         )
+
+
+def idle_seconds() -> float:
+    """Return the time for which the cores of this process have been idle, summed.  Needs Linux."""
+    own = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
+    return sum(int(row[4]) for row in rows if row[0] in own) / os.sysconf("SC_CLK_TCK")

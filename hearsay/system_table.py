@@ -30,6 +30,7 @@ class Entry:
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
+        has_one_workload: True if a program that it runs knows only one of its workloads.
         nodes_max: The largest number of its nodes, if that is below the limit for all systems.
     """
 
@@ -40,6 +41,7 @@ class Entry:
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
+    has_one_workload: bool = False
     nodes_max: int | None = None
 
 
@@ -47,7 +49,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
     "etcd": Entry(module="hearsay.systems.bundled.etcd"),
     "etcd_lock": Entry(module="hearsay.systems.bundled.etcd_lock"),
     "galera": Entry(module="hearsay.systems.bundled.galera"),
-    "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom"),
+    "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom", has_one_workload=True),
     "mariadb": Entry(module="hearsay.systems.bundled.mariadb"),
     "mongodb": Entry(module="hearsay.systems.bundled.mongodb"),
     "nats": Entry(module="hearsay.systems.bundled.nats"),

@@ -47,6 +47,7 @@ class Pool(Generic[Item, Result]):
         lost: Callable[[Item, str], Result] | None = None,
         seconds_max: float = math.inf,
         meanwhile: Callable[[], None] = lambda: None,
+        has_room: Callable[[int], bool] = lambda _: True,
     ) -> None:
         """Start the processes.
 
@@ -56,11 +57,13 @@ class Pool(Generic[Item, Result]):
                 is 1.
             seconds_max: A process that takes longer for one item is killed.
             meanwhile: Called about every quarter of a second while items are worked on.
+            has_room: Tells whether another item may begin beside this many, at least one.
         """
         self._work = work
         self._lost = lost
         self._seconds_max = seconds_max
         self._meanwhile = meanwhile
+        self._has_room = has_room
         alone = jobs == 1 and lost is None
         self._workers = [] if alone else [self._worker() for _ in range(jobs)]
 
@@ -87,8 +90,7 @@ class Pool(Generic[Item, Result]):
                 yield item, self._work(item)
             return
         waiting = iter(items)
-        for worker in self._workers:
-            worker.takes_one_of(waiting)
+        is_held_back = self._hand_out(waiting)
         while busy := {one.connection: one for one in self._workers if one.busy}:
             for ready in wait(list(busy), _PATIENCE_S):
                 assert isinstance(ready, Connection)
@@ -96,11 +98,19 @@ class Pool(Generic[Item, Result]):
                 item, result = self._result(worker)
                 yield item, result  # Yield before taking an item: the caller may end ``items``.
                 self._replace_if_ended(worker)
-                for idle in (one for one in self._workers if not one.busy):
-                    idle.takes_one_of(waiting)
+                is_held_back = self._hand_out(waiting)
+            is_held_back = is_held_back and self._hand_out(waiting)
             for worker in self._workers:
                 worker.end_if_overdue()
             self._meanwhile()
+
+    def _hand_out(self, waiting: Iterator[Item]) -> bool:
+        """Give items to the idle workers; return whether one had to wait for room."""
+        for idle in (one for one in self._workers if not one.busy):
+            if (busy := sum(one.busy for one in self._workers)) and not self._has_room(busy):
+                return True
+            idle.takes_one_of(waiting)
+        return False
 
     def _result(self, worker: _Worker[Item, Result]) -> tuple[Item, Result]:
         try:
@@ -183,6 +193,7 @@ class _Worker(Generic[Item, Result]):
 
 def _serve(work: Callable[[Any], Any], connection: Connection, parent: int) -> None:
     die_with_parent(parent)
+    multiprocessing.current_process().daemon = False  # Or it could have no pool of its own.
     collect_seldom()
     # Ctrl-C reaches all processes of the terminal.  The parent handles it, and kills this one.
     signal.signal(signal.SIGINT, signal.SIG_IGN)

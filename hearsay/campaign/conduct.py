@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
+from statistics import median_high
 from typing import Final, Protocol
 
 import msgspec
@@ -26,10 +27,12 @@ from hearsay.campaign.records import (
     read_campaign,
     undone,
 )
-from hearsay.campaign.spec import NO_CANARY, Spec, tasks_of
+from hearsay.campaign.simulator import has_simulator
+from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, tasks_of
 from hearsay.campaign.summary import Ending, is_finished
 from hearsay.campaign.task import Task
 from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import commit
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique
@@ -37,6 +40,17 @@ from hearsay.wall_clock import RunClock, fresh_seed, utc_now
 
 KEPT_BACK: Final = 1 / 3
 """At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
+TRIES_MAX: Final = 3
+"""A campaign gives up if its first results are this many drawn runs that could not be made."""
+
+
+class CannotRun(Exception):
+    """The system does not run at all, perhaps because its server is not installed."""
+
+    def __init__(self, ran: Ran) -> None:
+        kind = BadInput if ran.is_bad_input else EnvironmentFailure
+        self.error: Final = kind(ran.sentence.partition(": ")[2])
+        """What a single run would have raised."""
 
 
 class Workers(Protocol):
@@ -62,17 +76,18 @@ class CampaignWatcher(Protocol):
 
 
 def open_campaign(
-    store: Path, file: Path, spec: Spec, text: str, *, fresh: bool
+    store: Path, file: Path | None, spec: Spec, text: str, *, fresh: bool
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Open an unfinished campaign if its file and the git commit are unchanged, or create one.
 
     If ``fresh`` is set, always create a new one.
 
     Raises:
+        BadInput: An option of runs that are drawn is wrong.
         EnvironmentFailure: The store cannot be written.
     """
     folder = store / CAMPAIGNS / spec.name
-    now, code = utc_now(), commit()
+    now, code, choices = utc_now(), commit(), choices_of(spec)
     try:
         folder.mkdir(parents=True, exist_ok=True)
         if not fresh and (found := _unfinished(folder, text, code)) is not None:
@@ -81,12 +96,13 @@ def open_campaign(
     except OSError as error:
         raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
     record = CampaignRecord(
-        file=str(file),
+        file=str(file or ""),
         text=text,
         spec=spec,
         first_fresh=fresh_seed(),
         started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
         commit=code,
+        choices=choices,
     )
     directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
     return directory, record
@@ -104,13 +120,16 @@ class Conductor:
     ) -> None:
         """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
-        self.tasks = tasks_of(record.spec, record.first_fresh)
+        self.tasks = tasks_of(record.spec, record.first_fresh, record.choices)
         self.findings = directory.read_findings()
         self._directory = directory
         self._workers = workers
         self._watcher = watcher
         self._clock = RunClock()
-        self._before = self.findings.seconds / workers.count
+        last = max((ran.at for ran in self.findings.ran.values()), default=0.0)
+        self._before = max(last, self.findings.seconds / workers.count)
+        self._overheads: list[float] = []
+        """The seconds that each drawn run took beyond what was expected."""
         self._skipped = False
         self._slowest = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
@@ -122,10 +141,19 @@ class Conductor:
         """Return how long the campaign has taken, including the time before it was resumed."""
         return self._before + self._clock.now() / 1e9
 
+    @property
+    def is_stuck(self) -> bool:
+        """Return whether all results so far are of drawn runs that could not be made."""
+        return all(
+            ran.verdict == "environment" and self.tasks[ran.task].is_drawn
+            for ran in self.findings.ran.values()
+        )
+
     def conduct(self) -> Ending:
         """Run the canary, make the runs and examine the failures, as far as time allows.
 
         Raises:
+            CannotRun: The first drawn runs all failed to run.
             EnvironmentFailure: Records cannot be written, or no workers are left.
         """
         try:
@@ -143,15 +171,26 @@ class Conductor:
 
     def _do(self, doing: str, items: Iterable[Item], total: int = 1) -> None:
         self._watcher.began(doing, total)
-        for _, record in self._workers.spread(items):
+        for _, result in self._workers.spread(items):
+            record = result
+            if isinstance(record, Ran):
+                record = msgspec.structs.replace(record, at=round(self.seconds, 1))
             if self.findings.add(record):
                 self._directory.append(record)
                 self._time(record)
                 self._watcher.saw(record)
+                if (
+                    isinstance(record, Ran)
+                    and len(self.findings.ran) == TRIES_MAX
+                    and self.is_stuck
+                ):
+                    raise CannotRun(record)
 
     def _time(self, record: Record) -> None:
         """Update the duration of the slowest run, which is the estimate for the next one."""
-        if isinstance(record, Ran):
+        if isinstance(record, Ran) and self.tasks[record.task].is_drawn:
+            self._overheads.append(record.seconds - self.tasks[record.task].expected_seconds)
+        elif isinstance(record, Ran):
             is_live = self.tasks[record.task].live
             self._slowest[is_live] = max(self._slowest[is_live], record.seconds)
 
@@ -169,7 +208,7 @@ class Conductor:
         for task in waiting:
             if self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
-            else:
+            elif not task.is_drawn:  # More are drawn than can be made.
                 self._skipped = True
 
     def _to_look_into(self, groups: list[Group]) -> list[Item]:
@@ -178,9 +217,11 @@ class Conductor:
             RunAgain(task=tasks[ran.task], attempt=attempt)
             for ran, attempt in to_run_again(groups, tasks, self.spec.budget.reruns)
         ]
+        chosen = to_shrink(groups, self.spec.budget.groups)
+        jobs = max(1, min(self._workers.count, default_jobs()) // max(1, len(chosen)))
         items += [
-            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run)
-            for ran in to_shrink(groups, self.spec.budget.groups)
+            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run, jobs=jobs)
+            for ran in chosen
         ]
         return list(self._in_time(items))
 
@@ -204,10 +245,12 @@ class Conductor:
         if self.spec.budget.seconds is None:
             return 0.0
         groups = [group for group in group_findings(self._failures()) if group.proven]
+        tasks = [self.tasks[group.first.task] for group in groups[: self.spec.budget.groups]]
         needed = sum(
-            self.spec.budget.shrink_seconds
-            + self.spec.budget.reruns * self.tasks[group.first.task].expected_seconds
-            for group in groups[: self.spec.budget.groups]
+            # Live trials keep all workers busy.
+            self.spec.budget.shrink_seconds * (1 if has_simulator(task) else self._workers.count)
+            + self.spec.budget.reruns * task.expected_seconds
+            for task in tasks
         )
         return min(self.spec.budget.seconds * KEPT_BACK, needed / self._workers.count)
 
@@ -218,8 +261,11 @@ class Conductor:
 
     def _expected(self, item: Item) -> float:
         match item:
-            case Shrink():
-                return min(self.spec.budget.shrink_seconds, 5.0)
+            case Shrink(task=task):
+                least = 5.0 if has_simulator(task) else self._expected(Run(task=task))
+                return min(self.spec.budget.shrink_seconds, least)
+            case Run(task=task) | RunAgain(task=task) if task.is_drawn:
+                return task.expected_seconds + median_high(self._overheads or [0.0])
             case Run(task=task) | RunAgain(task=task):
                 return max(task.expected_seconds, self._slowest[task.live])
             case Watch():

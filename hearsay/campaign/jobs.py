@@ -17,7 +17,8 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
             some of the time is reserved for looking into failures. ``None`` means no limit.
         task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
         check_seconds: The time limit of the checks of one run.
-        shrink_seconds: CPU time for shrinking one run from each group of similar failures.
+        shrink_seconds: The time for shrinking one run from each group of similar failures: CPU
+            time in the simulator, and time on the clock for live trials.
         groups: At most this many groups are shrunk.
         reruns: The number of times that a failing live run is repeated, to see how often it fails.
     """
@@ -62,13 +63,14 @@ class Shrink(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
 
     ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
-    has left, or ``None`` if it has no limit.
+    has left, or ``None`` if it has no limit.  ``jobs`` is the number of live trials at a time.
     """
 
     task: Task
     finding: str
     run: str
     seconds: float | None = None
+    jobs: int = 1
 
 
 class Watch(Struct, frozen=True, kw_only=True, tag=True):

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
-from hearsay.campaign.records import UNHARMED, Findings, Ran
+from hearsay.campaign.records import CODES, Findings, Ran
 from hearsay.campaign.task import Task
 from hearsay.report.wording import visible
 
@@ -18,7 +18,7 @@ def junit(campaign: str, tasks: Sequence[Task], findings: Findings) -> bytes:
     """Return the results of a campaign as the contents of a JUnit file.
 
     Runs without a verdict are errors, so that nobody mistakes them for passed tests. Runs in
-    which no fault took effect count as skipped.
+    which no fault took effect, and drawn runs that were too disturbed, count as skipped.
     """
     done = [findings.ran[task.number] for task in tasks if task.number in findings.ran]
     suite = ET.Element(
@@ -27,7 +27,7 @@ def junit(campaign: str, tasks: Sequence[Task], findings: Findings) -> bytes:
         tests=str(len(tasks)),
         failures=str(sum(ran.verdict == "invalid" for ran in done)),
         errors=str(sum(ran.verdict in {"inconclusive", "environment"} for ran in done)),
-        skipped=str(len(tasks) - sum(ran.verdict != UNHARMED for ran in done)),
+        skipped=str(len(tasks) - sum(ran.verdict in CODES for ran in done)),
         time=f"{sum(ran.seconds for ran in done):.3f}",
     )
     for task in tasks:
@@ -49,7 +49,7 @@ def _case(task: Task, ran: Ran | None) -> ET.Element:
     )
     if ran is None:
         ET.SubElement(case, "skipped", message="the campaign ended before this run")
-    elif ran.verdict == UNHARMED:
+    elif ran.verdict not in CODES:
         ET.SubElement(case, "skipped", message=visible(ran.sentence))
     elif ran.verdict in _TAGS:
         kind = visible(ran.found[0] if ran.found else ran.verdict)

@@ -4,11 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from hearsay.campaign.jobs import Item, WorkerSettings
 from hearsay.campaign.records import Record
 from hearsay.campaign.work import failure_record, perform
+from hearsay.operating_system import cores, idle_seconds
+from hearsay.wall_clock import monotonic_seconds
 from hearsay.workers import Pool
+
+_WATCHED_S: Final = 3.0
+_IDLE_MIN: Final = 0.35
+"""Another run begins if the cores were idle for this share of the last ``_WATCHED_S`` seconds."""
 
 
 class LocalWorkers(Pool[Item, Record]):
@@ -19,7 +26,10 @@ class LocalWorkers(Pool[Item, Record]):
     Leaving the context ends the workers and whatever they started.
     """
 
-    def __init__(self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None]) -> None:
+    def __init__(
+        self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None], *, spare: int = 0
+    ) -> None:
+        """Start the workers; ``spare`` of them get an item only while cores are idle."""
         self.count = jobs
         super().__init__(
             partial(perform, place),
@@ -27,4 +37,21 @@ class LocalWorkers(Pool[Item, Record]):
             lost=lambda item, why: failure_record(item, why, 0.0),
             seconds_max=place.budget.task_seconds,
             meanwhile=meanwhile,
+            has_room=_Load(jobs - spare).has_room if spare else lambda _: True,
         )
+
+
+class _Load:
+    """Lets more live runs begin, one by one, for as long as they leave the cores partly idle."""
+
+    def __init__(self, jobs_min: int) -> None:
+        self._jobs_min = jobs_min
+        self._since = monotonic_seconds(), idle_seconds()
+
+    def has_room(self, busy: int) -> bool:
+        passed = monotonic_seconds() - self._since[0]
+        if busy >= self._jobs_min and passed < _WATCHED_S:
+            return False
+        idle = idle_seconds() - self._since[1]
+        self._since = monotonic_seconds(), idle_seconds()
+        return busy < self._jobs_min or idle > _IDLE_MIN * passed * cores()

@@ -20,6 +20,7 @@ from typing import Final, Self, TypeAlias, assert_never
 import msgspec
 from msgspec import Struct
 
+from hearsay.campaign.drawing import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.errors import BadInput, EnvironmentFailure
@@ -36,18 +37,28 @@ Such a run proves nothing, but chance makes a few in every large campaign. So th
 apart, and only too many of them make the campaign inconclusive.
 """
 
+DISTURBED: Final = "disturbed"
+"""The verdict of an inconclusive run whose options the campaign has drawn.
+
+Nobody asked for that very run, and a harsh mix of faults leaves little to judge even in a healthy
+system.  So these are counted apart, too.
+"""
+
 
 class Ran(Struct, frozen=True, kw_only=True, tag=True):
     """The result of a task.
 
     Attributes:
-        verdict: "valid", "invalid", "inconclusive", ``UNHARMED``, or "environment" if it could not
-            be run.
+        verdict: "valid", "invalid", "inconclusive", ``UNHARMED``, ``DISTURBED``, or "environment"
+            if it could not be run.
         sentence: The verdict as a sentence.
         found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
+        effective: Those of ``faults`` that are known to have taken effect.
+        is_bad_input: True if it could not be run for a mistake in the user's code or options.
+        at: The age of the campaign in seconds when this result came.
     """
 
     task: int
@@ -57,6 +68,9 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     faults: tuple[str, ...]
     run: str
     seconds: float
+    effective: tuple[str, ...] = ()
+    is_bad_input: bool = False
+    at: float = 0.0
 
     @property
     def key(self) -> tuple[str, int, int]:
@@ -64,7 +78,11 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def has_failed(self) -> bool:
-        return self.verdict not in {"valid", UNHARMED}
+        return self.verdict not in {"valid", UNHARMED, DISTURBED}
+
+    @property
+    def is_judged(self) -> bool:
+        return self.verdict in {"valid", "invalid"}
 
 
 class RanAgain(Struct, frozen=True, kw_only=True, tag=True):
@@ -136,7 +154,8 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
 
     ``text`` is the campaign file's content, and ``spec`` its parsed form. ``first_fresh`` is a
     random seed, drawn once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
-    from it. ``spec`` and ``first_fresh`` determine all runs of the campaign.
+    from it. ``spec``, ``first_fresh`` and ``choices`` determine all runs of the campaign.  Without
+    a campaign file, ``file`` is empty and ``text`` holds the options.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -146,6 +165,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     first_fresh: int
     started: str
     commit: str | None
+    choices: tuple[Choices, ...] = ()
 
 
 @dataclass(slots=True)

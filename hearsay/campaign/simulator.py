@@ -49,6 +49,11 @@ class Simulator(Protocol):
         """Return the verdicts on a run with a planted ``bug``, under faults likely to show it."""
 
 
+def has_simulator(task: Task) -> bool:
+    entry = SYSTEMS.get(task.given.get("system", BUILT_IN))
+    return entry is not None and bool(entry.simulator)
+
+
 def simulator_for(task: Task) -> Simulator:
     """Return the simulator of the task's system; raise ``BadInput`` if it has none."""
     return simulator_of(task.given.get("system", BUILT_IN) if task.live else BUILT_IN)

@@ -18,14 +18,16 @@
     seeds = "1..4"
 
 A matrix sets the options of ``hearsay run``, under the same names.  If it leaves an option unset, a
-simulated run draws the value from its seed.
+simulated run draws the value from its seed.  So does a live run if its matrix says ``draw = true``:
+that is what ``hearsay campaign --system X`` does without a file (``drawing.py``).
 """
 
 from __future__ import annotations
 
+import json
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from pathlib import Path
 from typing import Any, Final, Literal, get_origin
@@ -33,23 +35,26 @@ from typing import Any, Final, Literal, get_origin
 from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
+from hearsay.campaign.choices import choices_for, prepare_task
+from hearsay.campaign.drawing import Choices, draw, typed_options
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
-from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
 from hearsay.histories.misfit import Field
 from hearsay.limits import LIMITS, not_a_bug, seeds_of
-from hearsay.nemesis.faults.damage import is_damage
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.resolve import read_options
 from hearsay.runs.toml_file import TomlFile
+from hearsay.seeds import derive
 from hearsay.system_table import BUILT_IN, bugs_of
-from hearsay.systems.file import prepare, with_defaults
+from hearsay.systems.file import with_defaults
 
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
+DRAWN_MAX: Final = 10_000
+"""Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
@@ -87,9 +92,13 @@ _Options: Any = defstruct(
 
 
 class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  # type: ignore[call-arg, misc]
-    """A set of runs: one for each combination of the listed option values and each seed."""
+    """A set of runs: one for each combination of the listed option values and each seed.
+
+    If ``draw`` is true, live runs draw the options that are not set, instead of having defaults.
+    """
 
     world: Literal["live", "simulated"]
+    draw: bool = False
     seeds: str | Fresh
 
 
@@ -127,7 +136,9 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     systems = set()
     for number, matrix in enumerate(spec.matrix):
         try:
-            for given in combinations(matrix):
+            for choices in _choices(matrix):
+                systems.add(choices.fixed.get("system", BUILT_IN))
+            for given in () if _draws(matrix) else combinations(matrix):
                 systems.add(given.get("system", BUILT_IN))
                 check_task(Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)))
         except BadInput as error:
@@ -138,7 +149,43 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     return replace(spec, canary=canary), file.text
 
 
-def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
+def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
+    """Return the campaign that draws live runs for ``seconds``, and a text that identifies it.
+
+    ``typed`` has the options of ``hearsay run`` that all its runs have, and the first seed.
+    """
+    chosen = {name: it for name, it in typed.items() if it is not None and it is not False}
+    text, system = json.dumps(chosen, sort_keys=True), chosen.get("system", BUILT_IN)
+    count, seed = min(DRAWN_MAX, max(10, round(seconds))), chosen.pop("seed", None)
+    seeds = Fresh(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
+    spec = Spec(
+        matrix=(Matrix(world="live", draw=True, seeds=seeds, **chosen),),
+        name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
+        canary=CANARY if system == BUILT_IN else NO_CANARY,
+        # Shrinking repeats a run anyway.  A check that needs long is not worth the runs it costs.
+        budget=CampaignBudget(seconds=seconds, shrink_seconds=300, check_seconds=20, reruns=0),
+    )
+    return spec, text
+
+
+def choices_of(spec: Spec) -> tuple[Choices, ...]:
+    """Return what may vary in each combination of each matrix that draws its live runs.
+
+    Raises:
+        BadInput: An option is wrong; the message names it.
+    """
+    return tuple(
+        replace(choices, matrix=number)
+        for number, matrix in enumerate(spec.matrix)
+        for choices in _choices(matrix)
+    )
+
+
+def first_seed(matrix: Matrix, first_fresh: int) -> int:
+    return _seeds(matrix.seeds, first_fresh)[0]
+
+
+def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> tuple[Task, ...]:
     """Return all runs in the order in which to make them.
 
     Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
@@ -149,12 +196,13 @@ def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
     Args:
         first_fresh: The first seed for a matrix that asks for fresh seeds, which differ from one
             campaign to the next.
+        choices: The result of ``choices_of``.
     """
     places: list[tuple[float, int, Task]] = []
     for number, matrix in enumerate(spec.matrix):
         seconds = 0.0
-        for seed, given in _plans(matrix, first_fresh):
-            task = Task(number=0, live=matrix.world == "live", seed=seed, given=dict(given))
+        seeds = _seeds(matrix.seeds, first_fresh)
+        for task in _drawn(number, seeds, choices) if _draws(matrix) else _listed(matrix, seeds):
             places.append((seconds + task.expected_seconds / 2, number, task))
             seconds += task.expected_seconds
     places.sort(key=lambda place: place[:2])
@@ -163,9 +211,21 @@ def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
-    lists = {name: values for _, name, values in _lists(matrix)}
-    typed = (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
-    return [read_options(with_defaults(one) if matrix.world == "live" else one) for one in typed]
+    is_live = matrix.world == "live"
+    return [read_options(with_defaults(one) if is_live else one) for one in _typed(matrix)]
+
+
+def _typed(matrix: Matrix) -> Iterator[dict[str, Any]]:
+    lists = {option.identifier: values for option, _, values in _lists(matrix)}
+    return (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
+
+
+def _draws(matrix: Matrix) -> bool:
+    return matrix.draw and matrix.world == "live"
+
+
+def _choices(matrix: Matrix) -> list[Choices]:
+    return [choices_for(fixed) for fixed in _typed(matrix)] if _draws(matrix) else []
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
@@ -176,9 +236,21 @@ def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
                 yield option, name, value if isinstance(value, tuple) else (value,)
 
 
-def _plans(matrix: Matrix, first_fresh: int) -> list[tuple[int, GivenOptions]]:
-    seeds = _seeds(matrix.seeds, first_fresh)
-    return [(seed, given) for seed in seeds for given in combinations(matrix)]
+def _listed(matrix: Matrix, seeds: range) -> Iterator[Task]:
+    for seed, given in product(seeds, combinations(matrix)):
+        yield Task(number=0, live=matrix.world == "live", seed=seed, given=dict(given))
+
+
+def _drawn(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
+    orders = {
+        index: draw(one, derive(seeds[0], "campaign", str(index)))
+        for index, one in enumerate(choices)
+        if one.matrix == matrix
+    }
+    for seed, index in product(seeds, orders):
+        drawn = next(orders[index])
+        given = read_options(with_defaults(typed_options(choices[index].fixed, drawn)))
+        yield Task(number=0, live=True, seed=seed, given=given, choices=index, drawn=drawn)
 
 
 def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
@@ -232,13 +304,6 @@ def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
 def check_task(task: Task) -> None:
     """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
     if task.live:
-        options = task.options()
-        system, _ = prepare(options, schedule := plan_faults(options))
-        is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
-        if is_drawn and not system.tolerates_damage:
-            raise BadInput(
-                f"--faults: a campaign damages files only if {type(system).__name__} says that it"
-                " survives that; set tolerates_damage = True in its class"
-            )
+        prepare_task(task)
     else:
         simulator_for(task).check(task)

@@ -10,9 +10,10 @@ from typing import Final
 
 from msgspec import Struct, structs
 
+from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.groups import Group
-from hearsay.campaign.records import CODES, UNHARMED, CampaignRecord, Findings, Ran
-from hearsay.campaign.spec import NO_CANARY
+from hearsay.campaign.records import CODES, DISTURBED, UNHARMED, CampaignRecord, Findings, Ran
+from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.task import Task
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, worst
@@ -26,7 +27,7 @@ MEMBERS_MAX: Final = 20
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
-VERDICTS: Final = (*CODES, UNHARMED)
+VERDICTS: Final = (*CODES, UNHARMED, DISTURBED)
 NOT_RUN: Final = "not run"
 
 
@@ -55,6 +56,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
         shape: The kinds of faults that are enough to reproduce the failure, in order of time;
             ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
+        first_seen: The age of the campaign in seconds when the first of them was judged.
         failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.
@@ -73,6 +75,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     story: tuple[str, ...]
     shrunk_run: str
     not_shrunk: str
+    first_seen: float = 0.0
 
 
 class CanarySummary(Struct, frozen=True, kw_only=True):
@@ -85,7 +88,8 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
 class Cell(Struct, frozen=True, kw_only=True):
     """One row of the summary table: the verdict counts of all runs that share these options.
 
-    The value "drawn" means that each run drew the option from its seed.
+    The value "drawn" means that each run drew the option from its seed.  ``is_drawn`` is true for
+    live runs whose options the campaign has drawn.
     """
 
     world: str
@@ -94,13 +98,16 @@ class Cell(Struct, frozen=True, kw_only=True):
     nodes: str
     bug: str
     counts: dict[str, int]
+    is_drawn: bool = False
 
 
 class Summary(Struct, frozen=True, kw_only=True):
     """The contents of ``summary.json``.
 
     Attributes:
+        tasks: The number of planned runs; of drawn ones, only those that were made.
         counts: The number of runs for each verdict.
+        seed: The seed from which runs were drawn, if any were.
         unharmed_percent: The share of unharmed runs that the campaign file allows.
     """
 
@@ -120,6 +127,8 @@ class Summary(Struct, frozen=True, kw_only=True):
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[Cell, ...]
+    seed: int | None = None
+    coverage: tuple[Coverage, ...] = ()
 
     @property
     def done(self) -> int:
@@ -135,6 +144,11 @@ class Summary(Struct, frozen=True, kw_only=True):
         """Return "live" and/or "simulated" if no fault took effect in too many such runs."""
         return _too_unharmed(self.table, self.unharmed_percent)
 
+    @property
+    def too_disturbed(self) -> bool:
+        """Return whether most of the drawn runs could not be judged."""
+        return _too_disturbed(self.table)
+
 
 def summarize(
     campaign: str,
@@ -149,7 +163,8 @@ def summarize(
 ) -> Summary:
     """Return the summary of a campaign that has ended or was interrupted."""
     canary = findings.canary
-    table = _table(tasks, findings)
+    table = _table(planned(tasks, findings), findings)
+    drawing = [record.spec.matrix[choices.matrix] for choices in record.choices]
     code = _code(record, findings, ending, table)
     return Summary(
         campaign=campaign,
@@ -161,7 +176,7 @@ def summarize(
         ending=ending,
         verdict=_WORDS[code],
         exit_code=code,
-        tasks=len(tasks),
+        tasks=len(planned(tasks, findings)),
         counts=_counts(findings.ran.values()),
         unharmed_percent=record.spec.unharmed_percent,
         canary=None
@@ -174,7 +189,19 @@ def summarize(
         ),
         groups=tuple(_group(group, tasks) for group in groups),
         table=table,
+        seed=first_seed(drawing[0], record.first_fresh) if drawing else None,
+        coverage=tuple(coverage_of(record.choices, tasks, findings)),
     )
+
+
+def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
+    """Return the tasks that were meant to be made: more are drawn than fit, but the first must."""
+    first = {task.choices: task.number for task in reversed(tasks)}
+    return [
+        task
+        for task in tasks
+        if not task.is_drawn or task.number in findings.ran or task.number == first[task.choices]
+    ]
 
 
 def _code(
@@ -184,11 +211,11 @@ def _code(
 
     A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
     valid if it made none of its planned live runs, or none of its planned simulated runs. Unharmed
-    runs count only if there are too many.
+    and disturbed runs count only if there are too many.
     """
-    codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict != UNHARMED]
+    codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict in CODES]
     too_unharmed = _too_unharmed(table, record.spec.unharmed_percent)
-    if ending is Ending.INTERRUPTED or _missed(table) or too_unharmed:
+    if ending is Ending.INTERRUPTED or _missed(table) or too_unharmed or _too_disturbed(table):
         codes.append(ExitCode.INCONCLUSIVE)
     if record.spec.canary != NO_CANARY:
         canary = findings.canary
@@ -238,6 +265,7 @@ def _group(group: Group, tasks: Sequence[Task]) -> FailureGroup:
         story=() if shrunk is None else _beginning_of(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
         not_shrunk=not_shrunk,
+        first_seen=min(ran.at for ran in group.members),
     )
 
 
@@ -259,14 +287,24 @@ def _failure(ran: Ran, task: Task) -> FailedRun:
 
 def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
     """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
-    cells: dict[tuple[str, ...], dict[str, int]] = {}
+    cells: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
     for task in tasks:
         ran = findings.ran.get(task.number)
-        counts = cells.setdefault(_place(task), dict.fromkeys((*VERDICTS, NOT_RUN), 0))
+        counts = cells.setdefault(
+            (_place(task), task.is_drawn), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
+        )
         counts[NOT_RUN if ran is None else ran.verdict] += 1
     return tuple(
-        Cell(world=world, workload=workload, faults=faults, nodes=nodes, bug=bug, counts=counts)
-        for (world, workload, faults, nodes, bug), counts in sorted(cells.items())
+        Cell(
+            world=world,
+            workload=workload,
+            faults=faults,
+            nodes=nodes,
+            bug=bug,
+            counts=counts,
+            is_drawn=is_drawn,
+        )
+        for ((world, workload, faults, nodes, bug), is_drawn), counts in sorted(cells.items())
     )
 
 
@@ -280,8 +318,13 @@ def _too_unharmed(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
 
     Each kind counts by itself; otherwise the many simulated runs would hide the few live ones.
     """
-    worlds = _by_world(table).items()
+    worlds = _by_world(cell for cell in table if not cell.is_drawn).items()
     return tuple(world for world, made in worlds if 100 * made[UNHARMED] > percent * made.total())
+
+
+def _too_disturbed(table: Iterable[Cell]) -> bool:
+    made = _by_world(cell for cell in table if cell.is_drawn).get("live", Counter())
+    return 2 * (made[UNHARMED] + made[DISTURBED]) > made.total()
 
 
 def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:

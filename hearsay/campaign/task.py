@@ -24,16 +24,24 @@ class Task(Struct, frozen=True, kw_only=True):
     Attributes:
         number: Its place in the campaign, which identifies its result.
         given: The options that are set (``hearsay.runs.options.GivenOptions``).
+        choices: If its options were drawn: the index of the campaign's ``Choices`` that gave them.
+        drawn: The values that were drawn.
     """
 
     number: int
     live: bool
     seed: int
     given: dict[str, Any]
+    choices: int | None = None
+    drawn: dict[str, str] = {}
 
     def __post_init__(self) -> None:
         if "options" in self.given:  # Older records have this field under its former name.
             self.given["workload_options"] = self.given.pop("options")
+
+    @property
+    def is_drawn(self) -> bool:
+        return self.choices is not None
 
     @property
     def title(self) -> str:

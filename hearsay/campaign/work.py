@@ -6,22 +6,30 @@ record counts; stored runs that no record refers to are deleted later.
 
 from __future__ import annotations
 
+import math
+import threading
 import traceback
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, assert_never
 
+from msgspec import structs
+
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
-from hearsay.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
-from hearsay.campaign.simulator import simulator_for, simulator_of
+from hearsay.campaign.records import DISTURBED, UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
+from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, simulator_of
 from hearsay.campaign.task import Task
-from hearsay.errors import EnvironmentFailure, HearsayError
+from hearsay.errors import BadInput, EnvironmentFailure, HearsayError
 from hearsay.exit_codes import ExitCode
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.errors import HistoryError
+from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.run import RunWatcher, make_run
+from hearsay.library.shrink import shrink_live
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.verdict_file import anomalies
+from hearsay.shrinking.reproduction import describe_size
 from hearsay.system_table import BUILT_IN
 from hearsay.wall_clock import RunClock
 
@@ -54,6 +62,9 @@ def perform(place: WorkerSettings, item: Item) -> Record:
                 return _watch(place, bug, clock)
             case _:
                 assert_never(item)
+    except BadInput as error:
+        record = failure_record(item, f"{error}", _seconds(clock))
+        return structs.replace(record, is_bad_input=True) if isinstance(record, Ran) else record
     except (HearsayError, HistoryError, OSError) as error:
         return failure_record(item, f"{error}", _seconds(clock))
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
@@ -128,19 +139,28 @@ def _word(done: JudgedRun) -> str:
 
 def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     done = _do(place, task)
-    run = done.directory
-    if done.is_unharmed and run is not None and place.keep != "all":
+    run, verdict = done.directory, UNHARMED if done.is_unharmed else _word(done)
+    if verdict == "inconclusive" and task.is_drawn:
+        verdict = DISTURBED
+    if verdict in {UNHARMED, DISTURBED} and run is not None and place.keep != "all":
         _store(place).forget(run)
         run = None
     return Ran(
         task=task.number,
-        verdict=UNHARMED if done.is_unharmed else _word(done),
+        verdict=verdict,
         sentence=done.sentence,
         found=anomalies(done.verdicts),
         faults=done.faults,
         run=_name(run),
         seconds=_seconds(clock),
+        effective=_effective(done),
     )
+
+
+def _effective(done: JudgedRun) -> tuple[str, ...]:
+    proven = {it.fault for it in done.events if isinstance(it, FaultEnded) and it.effect}
+    began = (it for it in done.events if isinstance(it, FaultBegan))
+    return tuple(sorted({it.kind for it in began if it.fault in proven}))
 
 
 def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
@@ -155,7 +175,10 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
 
 
 def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
-    found = simulator_for(item.task).shrink(place, item)
+    found = simulator_for(item.task).shrink(place, item) if has_simulator(item.task) else ""
+    if isinstance(found, str) and item.task.live:
+        left = math.inf if item.seconds is None else item.seconds - _seconds(clock)
+        found = _shrink_live(place, item, min(left, place.budget.shrink_seconds))
     if isinstance(found, str):
         return failure_record(item, found, _seconds(clock))
     return Shrunk(
@@ -166,6 +189,27 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
         problem="",
         seconds=_seconds(clock),
     )
+
+
+def _shrink_live(place: WorkerSettings, item: Shrink, seconds: float) -> SmallRun | str:
+    """Shrink a failed run by running its system again, and store the result; or say why not."""
+    # Dask calls this in one of several threads, where a fork is unsafe.
+    can_fork = threading.current_thread() is threading.main_thread()
+    found = shrink_live(
+        _store(place),
+        RunDirectory(Path(place.store) / item.run),
+        anomaly=item.finding,
+        seconds=seconds,
+        jobs=item.jobs if can_fork else 1,
+        campaign=place.campaign,
+    )
+    if found.best is None or found.run is None or found.run.directory is None:
+        return f"it did not fail again in {format_count(found.total.judged, 'trial')}"
+    kinds = (event.kind for event in found.run.events if isinstance(event, FaultBegan))
+    rate = f"{found.tally.failures} of {format_count(found.tally.judged, 'trial')}"
+    size = f"{describe_size(found.best)}; failed in {rate}"
+    story = (size, *map(str.strip, found.best.schedule.describe().splitlines()))
+    return SmallRun(found.run.directory, tuple(dict.fromkeys(kinds)), story)
 
 
 def _watch(place: WorkerSettings, bug: str, clock: RunClock) -> Canary:

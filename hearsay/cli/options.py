@@ -171,19 +171,20 @@ STORE = Path("runs")
 Command: TypeAlias = Callable[..., None]
 
 
-def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
+def takes_run_options(*, live: bool, drawn: bool = False) -> Callable[[Command], Command]:
     """Return a decorator that adds the run options to a command, as a dict in its first argument.
 
     Args:
         live: True if the command makes live runs. Only then do options have defaults: a simulated
             run draws missing options from its seed. If false, ``--seed`` and the live-only options
             are left out.
+        drawn: True if the command draws missing options for live runs, too.
     """
 
     def wrap(command: Command) -> Command:
         own = list(inspect.signature(command, eval_str=True).parameters.values())[1:]
         shared = [
-            _parameter(option, live=live)
+            _parameter(option, has_default=live and not drawn)
             for option in OPTIONS.values()
             if live or not (option.only_live or option.name == "seed")
         ]
@@ -198,10 +199,10 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
     return wrap
 
 
-def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
+def _parameter(option: RunOption, *, has_default: bool) -> inspect.Parameter:
     # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
     described = option.help
-    if live and option.default:
+    if has_default and option.default:
         described += f"  [default: {option.format_value(option.default)}]"
     typed_as = str if option.typed_as == int | str else option.typed_as  # Typer takes no unions.
     kind = bool if option.type is bool else typed_as | None

@@ -27,6 +27,7 @@ from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
+from hearsay.operating_system import cores
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.candidate import Candidate, Symptom
@@ -75,6 +76,11 @@ class ShrinkResult:
     ending: str = ""
 
 
+def default_jobs() -> int:
+    """Return the number of trials at a time that this machine bears."""
+    return min(JOBS_MAX, 2 * cores())
+
+
 def shrink_live(
     store: RunStore,
     run: RunDirectory,
@@ -115,7 +121,7 @@ def shrink_live(
     symptom = symptom_of(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
     search = LiveSearch(original, symptom, partial(_is_possible, system, options))
-    jobs = jobs or min(JOBS_MAX, 2 * len(os.sched_getaffinity(0)))
+    jobs = jobs or default_jobs()
     if overrides(system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
     state = ShrinkResult(

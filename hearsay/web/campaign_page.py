@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, assert_never
 
-from hearsay.campaign.records import UNHARMED
+from hearsay.campaign.records import DISTURBED, UNHARMED
 from hearsay.campaign.summary import (
     NOT_RUN,
     VERDICTS,
@@ -25,6 +25,7 @@ _TONES: Final = {
     "inconclusive": "doubtful",
     "environment": "broken",
     UNHARMED: "muted",
+    DISTURBED: "muted",
     NOT_RUN: "muted",
 }
 _WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment": "could not run"}
@@ -59,6 +60,9 @@ def sentence(summary: Summary) -> str:
     if summary.done < summary.tasks:
         done = f"{summary.done:,} of {format_count(summary.tasks, 'run')}"
     missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
+    if summary.coverage and (few := summary.counts[UNHARMED] + summary.counts[DISTURBED]):
+        many = ", which is too many" if summary.too_disturbed or summary.too_unharmed else ""
+        return f"Nothing wrong was found in {done}{missed}; {few:,} of them proved nothing{many}."
     return f"Nothing wrong was found in {done}{missed}{_unharmed(summary)}."
 
 
@@ -95,12 +99,14 @@ def _ending(summary: Summary) -> str:
     left = f"{summary.tasks - summary.done:,}"
     match summary.ending:
         case Ending.COMPLETE:
-            return "All runs were made."
+            drawn = f"Runs were drawn from seed {summary.seed}."
+            return "All runs were made." if summary.seed is None else drawn
         case Ending.BUDGET_SPENT:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were examined."
             return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:
-            return f"Interrupted with {left} runs left; run the same command again to resume."
+            rest = "" if summary.coverage else f" with {left} runs left"
+            return f"Interrupted{rest}; run the same command again to resume."
         case _:
             assert_never(summary.ending)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import shutil
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Self, assert_never
+from typing import TYPE_CHECKING, Any, Final, Self, assert_never
 
 import msgspec
 from msgspec.structs import replace
@@ -21,12 +22,13 @@ from rich.progress import (
     TimeElapsedColumn,
 )
 
-from hearsay.campaign.conduct import Conductor, open_campaign, sweep
+from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
+from hearsay.campaign.coverage import Coverage
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit
 from hearsay.campaign.local_workers import LocalWorkers
 from hearsay.campaign.records import (
-    UNHARMED,
+    CODES,
     CampaignDirectory,
     CampaignRecord,
     Canary,
@@ -35,8 +37,8 @@ from hearsay.campaign.records import (
     Record,
     Shrunk,
 )
-from hearsay.campaign.spec import read_spec
-from hearsay.campaign.summary import Ending, FailureGroup, Summary, summarize
+from hearsay.campaign.spec import first_seed, read_spec, spec_for
+from hearsay.campaign.summary import Ending, FailureGroup, Summary, planned, summarize
 from hearsay.campaign.task import Task
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
@@ -52,15 +54,18 @@ from hearsay.web.campaign_page import page, sentence
 if TYPE_CHECKING:
     from hearsay.campaign.dask_workers import DaskWorkers
 
+SECONDS: Final = 300.0
+"""The default time limit of a campaign without a file."""
 SHOWN_MAX: Final = 20
 """At most this many failures are printed as they happen; the page has them all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CampaignOptions:
-    """The options of ``hearsay campaign`` as they were typed."""
+    """The options of ``hearsay campaign`` as they were typed; ``typed`` has those of its runs."""
 
-    file: Path
+    file: Path | None
+    typed: Mapping[str, Any]
     jobs: int
     scheduler: str | None
     dask: bool
@@ -71,6 +76,16 @@ class CampaignOptions:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
         if self.scheduler is not None and self.dask:
             raise BadInput("--scheduler and --dask: give only one of them")
+        given = [name for name, it in self.typed.items() if it is not None and it is not False]
+        if self.file is not None and given:
+            flag = given[0].replace("_", "-")
+            raise BadInput(
+                f"--{flag}: cannot be combined with a campaign file; set it in that file"
+            )
+        if self.file is None and not given and self.seconds is None:
+            raise BadInput(
+                "name a system, as in 'hearsay campaign --system etcd', or a campaign file"
+            )
 
 
 def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
@@ -79,7 +94,10 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
     SIGINT and SIGTERM end it with a summary of what was done; the same command resumes it.
     """
     chosen.check()
-    spec, text = read_spec(chosen.file)
+    if chosen.file is None:
+        spec, text = spec_for(chosen.typed, chosen.seconds or SECONDS)
+    else:
+        spec, text = read_spec(chosen.file)
     directory, record = open_campaign(store, chosen.file, spec, text, fresh=chosen.fresh)
     if chosen.seconds is not None:
         budget = replace(record.spec.budget, seconds=chosen.seconds)
@@ -93,11 +111,15 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
         budget=record.spec.budget,
     )
     with directory, interrupted_once():
-        with _workers(chosen, place, screen.refresh) as workers:
+        with _workers(chosen, record, place, screen.refresh) as workers:
             conductor = Conductor(directory, record, workers, screen)
-            screen.show(conductor, directory)
-            with screen:
-                ending = conductor.conduct()
+            screen.show(conductor, directory, record)
+            try:
+                with screen:
+                    ending = conductor.conduct()
+            except CannotRun as stuck:
+                shutil.rmtree(directory.path)  # Resumed, it would count these failures.
+                raise stuck.error from None
         swept = sweep(store, directory.name, conductor.findings)
         summary = _conclude(directory, record, conductor, ending)
     if swept:
@@ -108,11 +130,19 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
 
 
 def _workers(
-    chosen: CampaignOptions, place: WorkerSettings, meanwhile: Callable[[], None]
+    chosen: CampaignOptions,
+    record: CampaignRecord,
+    place: WorkerSettings,
+    meanwhile: Callable[[], None],
 ) -> LocalWorkers | DaskWorkers:
     jobs = chosen.jobs or cores()
     if not chosen.dask and chosen.scheduler is None:
-        return LocalWorkers(place, jobs, meanwhile)
+        if chosen.jobs or not record.choices:
+            return LocalWorkers(place, jobs, meanwhile)
+        if any(choices.shares_nodes for choices in record.choices):
+            return LocalWorkers(place, 1, meanwhile)
+        # Live runs mostly wait, but a heavy database must not starve.
+        return LocalWorkers(place, 4 * jobs, meanwhile, spare=3 * jobs - 1)
     try:
         from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ImportError as error:
@@ -141,7 +171,7 @@ def _conclude(
         seconds=conductor.seconds,
     )
     directory.write(directory.page, page(summary).encode("utf-8", "xmlcharrefreplace"))
-    cases = junit(directory.name, conductor.tasks, conductor.findings)
+    cases = junit(directory.name, planned(conductor.tasks, conductor.findings), conductor.findings)
     directory.write(directory.junit, cases)
     plain = msgspec.json.format(msgspec.json.encode(summary), indent=2)
     directory.write(directory.summary, plain + b"\n")
@@ -170,17 +200,26 @@ class _Screen:
         )
         self._task: TaskID | None = None
         self._tasks: Sequence[Task] = ()
+        self._limit: float | None = None
+        """The seconds of a campaign that draws runs until its time is up."""
+        self._conductor: Conductor | None = None
         self._counts: Counter[str] = Counter()
 
-    def show(self, conductor: Conductor, directory: CampaignDirectory) -> None:
+    def show(
+        self, conductor: Conductor, directory: CampaignDirectory, record: CampaignRecord
+    ) -> None:
         """Print the name and size of the campaign, and how much of it was done before."""
-        self._tasks = conductor.tasks
+        self._conductor, self._tasks = conductor, conductor.tasks
         before = conductor.findings.ran
         self._counts.update(ran.verdict for ran in before.values())
         goes_on = f", {len(before):,} of them made before the interruption" if before else ""
-        self._console.print(
-            f"campaign {directory.name}: {format_count(len(self._tasks), 'run')}{goes_on}"
-        )
+        size = format_count(len(self._tasks), "run")
+        if record.choices:
+            seed = first_seed(record.spec.matrix[record.choices[0].matrix], record.first_fresh)
+            self._limit = record.spec.budget.seconds
+            size = size if self._limit is None else f"runs for {self._limit:g} s"
+            size += f", drawn from seed {seed}"
+        self._console.print(f"campaign {directory.name}: {size}{goes_on}")
 
     def __enter__(self) -> Self:
         self._bar.start()
@@ -190,6 +229,8 @@ class _Screen:
         self._bar.stop()
 
     def refresh(self) -> None:
+        if self._limit is not None and self._task is not None and self._conductor is not None:
+            self._bar.update(self._task, total=self._limit, completed=self._conductor.seconds)
         self._bar.refresh()
 
     def began(self, doing: str, total: int) -> None:
@@ -216,15 +257,18 @@ class _Screen:
         done, total = sum(self._counts.values()), len(self._tasks)
         if self._console.is_terminal or not isinstance(record, Ran):
             return
-        if done % max(1, total // 10) == 0:
+        if self._limit is not None:
+            if done % 5 == 0:
+                self._console.print(f"{record.at:.0f} s  {done:,} runs: {said}", style="dim")
+        elif done % max(1, total // 10) == 0:
             self._console.print(f"{done:,} of {format_count(total, 'run')}: {said}", style="dim")
 
     def _say_failure(self, ran: Ran) -> None:
-        failing = self._counts.total() - self._counts["valid"] - self._counts[UNHARMED]
-        if failing > SHOWN_MAX:
+        failing = sum(self._counts[verdict] for verdict in CODES if verdict != "valid")
+        if failing > SHOWN_MAX or (self._conductor is not None and self._conductor.is_stuck):
             return
         self._console.print(
-            f"{self._tasks[ran.task].title}: {ran.sentence}",
+            f"{ran.at:.0f} s  {self._tasks[ran.task].title}: {ran.sentence}",
             style=COLOURS.get(ran.verdict, "magenta"),
         )
         if failing == SHOWN_MAX:
@@ -240,6 +284,9 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
         *([] if summary.ending is Ending.COMPLETE else [(summary.ending.value, "yellow")]),
         (f"page    {directory.page}", ""),
     ]
+    for coverage in summary.coverage:
+        for line in _coverage_lines(coverage):
+            console.print(line, style="dim")
     groups = [_group_lines(group) for group in summary.groups]
     if console.is_terminal:
         width = screen_width(console)
@@ -250,6 +297,16 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
             console.print(line)
     for line, colour in last:
         console.print(line, style=colour)
+
+
+def _coverage_lines(coverage: Coverage) -> Iterator[str]:
+    for title, values in (("covered", coverage.reached), ("not reached", coverage.not_reached)):
+        if values:
+            yield f"{title}:"
+            yield from (f"    {name}: {', '.join(some)}" for name, some in values.items())
+    if coverage.left_out:
+        yield "never drawn:"
+        yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())
 
 
 def _group_lines(group: FailureGroup) -> list[str]:

@@ -10,7 +10,6 @@ import typer
 from hearsay.cli.options import (
     EPILOG,
     STORE,
-    JobsOption,
     RunArgument,
     StoreOption,
     takes_run_options,
@@ -99,9 +98,19 @@ def shrink(
 
 
 @app.command(epilog=EPILOG)
+@takes_run_options(live=True, drawn=True)
 def campaign(
-    file: Annotated[Path, typer.Argument(help="Campaign file, such as campaigns/nightly.toml.")],
-    jobs: JobsOption = 0,
+    options: dict[str, Any],
+    *,
+    file: Annotated[
+        Path | None, typer.Argument(help="Campaign file, such as campaigns/nightly.toml.")
+    ] = None,
+    jobs: Annotated[
+        int,
+        typer.Option(
+            help="Number of runs at a time; 0: one for each core, or more while cores are idle."
+        ),
+    ] = 0,
     scheduler: Annotated[
         str | None, typer.Option(help="Hand the runs to the Dask scheduler at tcp://HOST:PORT.")
     ] = None,
@@ -110,7 +119,9 @@ def campaign(
     ] = False,
     seconds: Annotated[
         float | None,
-        typer.Option(help="Time limit for the campaign, in seconds; overrides the file."),
+        typer.Option(
+            help="Time limit for the campaign, in seconds.  [default: the file's, or 300]"
+        ),
     ] = None,
     fresh: Annotated[
         bool,
@@ -120,14 +131,21 @@ def campaign(
     ] = False,
     store: StoreOption = STORE,
 ) -> None:
-    """Make the runs that a TOML file describes.
+    """Hunt for bugs in many runs, drawn or described in a file.
 
-    Failures are grouped by cause, and one HTML report shows them all. Interrupted? The same command
-    resumes the campaign.
+    Without a file, each run has another mix of workload, faults, time-outs, rate, size and settings
+    of the --system; an option that you give stays as it is. Failures are grouped by cause and
+    shrunk, and one HTML report shows them all. Interrupted? The same command resumes the campaign.
     """
     from hearsay.cli.running.campaign import CampaignOptions, run_campaign
 
     chosen = CampaignOptions(
-        file=file, jobs=jobs, scheduler=scheduler, dask=dask, seconds=seconds, fresh=fresh
+        file=file,
+        typed=options,
+        jobs=jobs,
+        scheduler=scheduler,
+        dask=dask,
+        seconds=seconds,
+        fresh=fresh,
     )
     raise typer.Exit(run_campaign(chosen, store))

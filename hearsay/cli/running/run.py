@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 import webbrowser
 from collections.abc import Callable, Mapping
@@ -26,8 +27,9 @@ from hearsay.histories.op import Nanos
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, run
-from hearsay.runs.options import RunOptions
+from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory
+from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.processes import tree
 
 
@@ -70,8 +72,21 @@ def make_runs(
             "--open: no browser was found; set $BROWSER to your browser's command", style="yellow"
         )
     if not quiet:
+        if worst and repeat == 1:
+            console.print(_advice(worst.options), style="dim")
         warn_if_large(store, console)
     return worst.exit_code
+
+
+def _advice(options: RunOptions) -> str:
+    """Return the line that follows a valid run."""
+    system = {} if options.system == BUILT_IN else {"system": options.system}
+    entry = SYSTEMS.get(options.system)
+    if entry is not None and entry.has_one_workload:
+        system["workload"] = options.workload_alias or options.workload
+    given = as_arguments({**system, "settings": options.settings})
+    command = shlex.join(("hearsay", "campaign", *given, "--seconds", "300"))
+    return f"One run shows little; to try many: {command}"
 
 
 def _opened(report: Path) -> bool:

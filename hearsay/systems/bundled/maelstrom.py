@@ -171,6 +171,8 @@ class Maelstrom(System):
         "append": {"demands": "sanity"},
         "wr": {"demands": "sanity"},
     }
+    tolerated_faults = ("partition", "flapping", "slow", "latency")  # Nodes store nothing.
+    cluster_sizes = (5,)
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""
     latency: int = option(0, "mean milliseconds that a message between servers takes")

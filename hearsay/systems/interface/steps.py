@@ -24,11 +24,14 @@ from hearsay.histories.call import (
 )
 
 STEP_WORKLOADS: Final = (
-    *("register", "cas-register", "read-modify-write", "multi-register", "set", "set-full"),
-    *("broadcast", "list", "counter", "monotonic", "causal", "causal-reverse", "sequential"),
-    *("session-guarantees", "append", "wr", "mini", "insert", "long-fork", "bank", "echo"),
+    *("register", "set-full", "append", "mini", "list", "counter", "cas-register", "bank", "wr"),
+    *("set", "read-modify-write", "multi-register", "insert", "long-fork", "monotonic", "causal"),
+    *("causal-reverse", "sequential", "session-guarantees", "broadcast", "echo"),
 )
-"""The names of the workloads whose calls ``in_steps`` can execute, for ``System.workloads``."""
+"""The names of the workloads whose calls ``in_steps`` can execute, for ``System.workloads``.
+
+Those that find most come first.
+"""
 
 Step: TypeAlias = Read | Write | Append | Add
 """One of the basic operations into which a call is split; only a ``Read`` has an answer."""

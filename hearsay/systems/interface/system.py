@@ -174,8 +174,9 @@ class System(abc.ABC):
         variants: Values of your options under which the promise still holds, by the option's name:
             ``{"compaction": (10, 1000)}``.  Campaigns try them beside the default, the first ones
             first, unless ``--set`` gives that option.
-        cluster_sizes: The numbers of nodes that campaigns try, the first ones first: ``(3, 1, 5)``.
-            By default they try only the number that a run has without ``--nodes``.
+        cluster_sizes: The numbers of nodes that campaigns try beside the default: ``(1, 5)``.
+        tolerated_faults: The kinds of faults under which the promise holds, if not all that the
+            system can suffer: ``("partition", "pause")``.  Campaigns draw only these.
     """
 
     network: str = "proxies"
@@ -208,6 +209,7 @@ class System(abc.ABC):
     default_timeout_ms: int | None = None
     variants: Mapping[str, Sequence[object]] = MappingProxyType({})
     cluster_sizes: Sequence[int] = ()
+    tolerated_faults: Sequence[str] | None = None
 
     @property
     def promises(self) -> str:

@@ -1,0 +1,262 @@
+"""Find out what a campaign may vary in the runs of a system, and what it must leave out."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from hearsay.campaign.drawing import (
+    AT_EVENTS,
+    AT_ONCE,
+    CLIENTS,
+    FAULTS,
+    KEYS,
+    LONG_TIMEOUT_MS,
+    NO_FAULTS,
+    NODES,
+    RATE,
+    SETTING,
+    TIMEOUT,
+    WORKLOAD,
+    Choices,
+    Value,
+    typed_options,
+)
+from hearsay.campaign.task import Task
+from hearsay.checker.figures import AVAILABILITY
+from hearsay.driver.planning import node_names, plan_faults
+from hearsay.errors import BadInput
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.fault import FlappingPrimary, kind_of
+from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.damage import is_damage
+from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.kinds import FAULT_KINDS, faults_of
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.resolve import read_options, settings_in, workload_of
+from hearsay.system_table import SYSTEMS
+from hearsay.system_under_test.control import Damageable
+from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.file import prepare, with_defaults
+from hearsay.systems.interface.settings import variants_of
+from hearsay.systems.interface.system import System, knows_leader, overrides
+from hearsay.user_workloads import stock_name, workloads_of
+from hearsay.workloads.options import options_of
+
+_RATES: Final = ("100", "400", "30", "1500")
+_IMPATIENT: Final = frozenset({AVAILABILITY, "unanswered"})
+"""With these options of a workload, a call that times out counts against the system."""
+_STICKY: Final = ("sequential", "session", "causal", "monotonic", "pram", "read-your", "writes-")
+"""Guarantees with such a name hold only for a client that stays with its node."""
+
+
+def prepare_task(task: Task) -> tuple[System, RunOptions]:
+    """Return the system and the options of a live run; raise ``BadInput`` if an option is wrong."""
+    options = task.options()
+    system, options = prepare(options, schedule := plan_faults(options))
+    is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
+    if is_drawn and not system.tolerates_damage:
+        raise BadInput(
+            f"--faults: a campaign damages files only if {type(system).__name__} says that it"
+            " survives that; set tolerates_damage = True in its class"
+        )
+    return system, options
+
+
+def choices_for(fixed: Mapping[str, Any]) -> Choices:
+    """Return what can vary in live runs that have the ``fixed`` options, as the user typed them.
+
+    Raises:
+        BadInput: No run can have these options.
+    """
+    return _Survey(fixed).choices()
+
+
+class _Survey:
+    """Asks which values the options of a run may have, without making one."""
+
+    def __init__(self, fixed: Mapping[str, Any]) -> None:
+        self._fixed = dict(fixed)
+        self._system, self._options = self._prepare()
+        self._left_out: dict[str, list[str]] = defaultdict(list)
+
+    def choices(self) -> Choices:
+        values = {
+            WORKLOAD: self._possible(WORKLOAD, self._workloads()),
+            NODES: self._possible(NODES, self._sizes()),
+            **self._variants(),
+            **self._of_clients(),
+        }
+        kinds: dict[str, tuple[str, ...]] = {}
+        conflicts = list(self._conflicts_of_variants(values))
+        if not self._fixed.keys() & {FAULTS, "schedule"}:
+            kinds = self._kinds(values, conflicts)
+            values |= {FAULTS: (NO_FAULTS, *kinds), AT_ONCE: ("1", "2", "3") if kinds else ()}
+        if "schedule" not in self._fixed and (kinds or self._options.faults):
+            some = {FAULTS: next(iter(kinds))} if kinds else {}
+            values[AT_EVENTS] = () if self._obstacle({**some, AT_EVENTS: "yes"}) else ("no", "yes")
+        return Choices(
+            fixed=self._fixed,
+            values={name: some for name, some in values.items() if some and self._is_open(name)},
+            kinds=kinds,
+            conflicts=tuple(conflicts),
+            contended=tuple(filter(self._has_many_keys, self._workloads())),
+            shares_nodes=overrides(self._system, "address"),
+            left_out={why: tuple(names) for why, names in self._left_out.items()},
+        )
+
+    def _prepare(self, drawn: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
+        calm = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
+        typed = typed_options(self._fixed, {**calm, **(drawn or {})})
+        given = read_options(with_defaults(typed))
+        return prepare_task(Task(number=0, live=True, seed=0, given=given))
+
+    def _obstacle(self, drawn: Mapping[str, str]) -> str | None:
+        try:
+            self._prepare(drawn)
+        except BadInput as error:
+            return str(error)
+        return None
+
+    def _is_open(self, name: str) -> bool:
+        """Return whether the user has left the option or setting ``name`` to the campaign."""
+        if name.startswith(SETTING):
+            given = {SETTING + it.replace("-", "_") for it in settings_in(self._fixed)}
+            return name.replace("-", "_") not in given
+        return name not in self._fixed and name not in self._options.workload_options
+
+    def _possible(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
+        possible = []
+        for value in dict.fromkeys(values) if self._is_open(name) else ():
+            if why := self._obstacle({name: value}):
+                self._left_out[why.replace(repr(value), "it")].append(f"{name} {value}")
+            else:
+                possible.append(value)
+        return tuple(possible)
+
+    def _workloads(self) -> list[str]:
+        """Return the default workload, and then the others that the system lists."""
+        listed, entry = list(workloads_of(self._system)), SYSTEMS.get(self._options.system)
+        first = self._fixed.get(WORKLOAD) or self._system.default_workload
+        first = first or next(iter(listed), self._options.workload)
+        if WORKLOAD in self._fixed:
+            return [first]
+        if not listed or (entry is not None and entry.has_one_workload):
+            why = "name one with --workload" if listed else "System.workloads lists none"
+            self._left_out[why] = ["other workloads"]
+            return [first]
+        return [first, *(name for name in listed if name != stock_name(first))]
+
+    def _sizes(self) -> list[str]:
+        sizes = (self._options.nodes, *self._system.cluster_sizes)
+        is_fixed = self._system.roles or overrides(self._system, "address")
+        return [] if is_fixed else [str(size) for size in sizes]
+
+    def _variants(self) -> dict[str, tuple[str, ...]]:
+        """Return the values of each setting that may vary; the last is the default."""
+        defaults = {it.attribute: it for it in options_of(self._system, System)}
+        found = {}
+        for name, texts in variants_of(self._system).items():
+            option = defaults[name.replace("-", "_")]
+            default = getattr(self._system, option.attribute)
+            others = (text for text in texts if option.parse(text) != default)
+            if possible := self._possible(SETTING + name, others):
+                found[SETTING + name] = (*possible, "default")
+        return found
+
+    def _of_clients(self) -> dict[str, tuple[str, ...]]:
+        usual, entry = self._options.operation_timeout_ms, SYSTEMS.get(self._options.system)
+        timeouts = [max(usual, LONG_TIMEOUT_MS), usual, min(usual, OPTIONS[TIMEOUT].default)]
+        if _IMPATIENT & self._options.workload_options.keys():
+            timeouts = [usual]
+        contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
+        promise = self._options.condition or self._options.consistency_model or ""
+        if any(word in promise for word in _STICKY):
+            self._left_out[f"{promise} holds only at one node"].append("roaming clients")
+            contacts = []
+        return {
+            TIMEOUT: tuple(map(str, dict.fromkeys(timeouts))),
+            # Such programs are exercises, not databases; a flood would only starve them.
+            RATE: _RATES[:1] if entry is not None and entry.has_one_workload else _RATES,
+            CLIENTS: tuple(contacts),
+        }
+
+    def _has_many_keys(self, workload: str) -> bool:
+        try:
+            _, options = self._prepare({WORKLOAD: workload})
+        except BadInput:
+            return False
+        if KEYS in options.workload_options:  # The user or the system has a reason.
+            return False
+        keys = getattr(workload_of(options), KEYS.replace("-", "_"), 0)
+        return isinstance(keys, int) and keys > 2 and not options.workload_place
+
+    def _conflicts_of_variants(
+        self, values: Mapping[str, tuple[str, ...]]
+    ) -> Iterator[tuple[Value, Value]]:
+        """Yield the workloads that a variant rules out, by changing what the system promises."""
+        for name, text in _settings_in(values):
+            system, _ = self._prepare({name: text})
+            if (system.promises, system.workloads) != (
+                self._system.promises,
+                self._system.workloads,
+            ):
+                for workload in values[WORKLOAD]:
+                    if self._obstacle({name: text, WORKLOAD: workload}):
+                        yield (name, text), (WORKLOAD, workload)
+
+    def _kinds(
+        self, values: Mapping[str, tuple[str, ...]], conflicts: list[tuple[Value, Value]]
+    ) -> dict[str, tuple[str, ...]]:
+        """Return the kinds of faults to draw; add the sizes and variants that rule one out."""
+        usual, reasons = _tolerated(*self._prepare())
+        others = [*((NODES, size) for size in values[NODES]), *_settings_in(values)]
+        by_value = {value: _tolerated(*self._prepare(dict([value])))[0] for value in others}
+        conflicts += [
+            (value, (FAULTS, kind))
+            for value, kinds in by_value.items()
+            for kind in usual
+            if kind not in kinds
+        ]
+        for kind, why in reasons.items():
+            self._left_out[why].append(kind)
+        return usual
+
+
+def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
+    return [(name, it) for name in values if name.startswith(SETTING) for it in values[name][:-1]]
+
+
+def _tolerated(
+    system: System, options: RunOptions
+) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
+    """Return the names in journals for each kind of fault to draw, and why not for each other."""
+    catalogue, nodes = catalogue_of(system), node_names(options)
+    suffered, kinds, reasons = catalogue.suffered(nodes), {}, {}
+    for kind in catalogue.kinds:
+        if kind not in suffered:
+            reasons[kind] = catalogue.why_not(kind, nodes)
+        elif why := _beyond_promise(kind, system, options, catalogue):
+            reasons[kind] = why
+        else:
+            kinds[kind] = tuple(dict.fromkeys(map(kind_of, faults_of(suffered[kind]))))
+    return kinds, reasons
+
+
+def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
+    """Return why ``system`` need not survive ``kind``; "" if it must."""
+    name, nodes = type(system).__name__, node_names(options)
+    if system.tolerated_faults is not None and kind not in system.tolerated_faults:
+        return f"not among {name}.tolerated_faults"
+    if options.reads == "lease" and kind in FAULT_KINDS and FAULT_KINDS[kind].unsafe_for_leases:
+        return "leases rely on clocks"
+    for fault in faults_of(catalogue.variants(kind, nodes)):
+        damages = is_damage(fault) or (isinstance(fault, NodeFault) and Damageable in fault.needs)
+        if damages and not (system.tolerates_damage or catalogue.is_routine(fault)):
+            return "only with System.tolerates_damage"
+        if is_damage(fault) and len(nodes) < 3:
+            return "no majority would keep its data"
+        if isinstance(fault, Partition | FlappingPrimary) and not catalogue.is_routine(fault):
+            return f"the nodes of {name} may reach each other past the proxies"
+    return ""

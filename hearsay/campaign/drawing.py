@@ -1,0 +1,216 @@
+"""Draw the options of a campaign's live runs, in the order that covers most.  No I/O.
+
+A few minutes hold only some dozens of live runs, too few to leave them to chance.  So *themes*,
+mixes of faults that have often found bugs, take turns by their weights; and each other option gets
+the value that is most overdue, given how often it was tried alone and with the run's other values.
+That is the greedy way to a covering array (Cohen et al. 1997, "The AETG system").
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import permutations
+from typing import Any, Final, TypeAlias
+
+from msgspec import Struct
+
+from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.plan import Pace
+from hearsay.system_under_test.names import MS
+
+Value: TypeAlias = tuple[str, str]
+"""The name of something that varies, and one of its values: ("nodes", "5")."""
+
+WORKLOAD, FAULTS, NODES, TIME, TIMEOUT, RATE = (
+    "workload",
+    "faults",
+    "nodes",
+    "time",
+    "timeout",
+    "rate",
+)
+AT_ONCE, AT_EVENTS, CLIENTS, KEYS = "at_once", "at_events", "clients", "keys-active"
+SETTING: Final = "set "
+"""The prefix of the names that stand for settings of the system."""
+NO_FAULTS: Final = "none"
+LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 1000
+"""A client that waits this long hears what a node answers when a fault is over."""
+
+_TIMES_S: Final = (18, 18, 26, 18, 26, 45)
+"""The lengths of a theme's runs, in turn; 18 s is the least that holds three faults."""
+
+
+class Choices(Struct, frozen=True, kw_only=True):
+    """What may vary in the runs of one system.
+
+    Attributes:
+        matrix: The index of the ``[[matrix]]`` that asks for these runs.
+        fixed: The options that the user has set, as they were typed.
+        values: The values of each thing that varies, the most promising first.
+        kinds: For each kind of fault in ``values``, the names that its faults have in journals.
+        conflicts: Pairs of values that no run can have together.
+        contended: The workloads that can be told to use fewer keys.
+        shares_nodes: True if the nodes run elsewhere, so that two runs would disturb each other.
+        left_out: What is never drawn, by the reason for that.
+    """
+
+    matrix: int = 0
+    fixed: dict[str, Any]
+    values: dict[str, tuple[str, ...]]
+    kinds: dict[str, tuple[str, ...]]
+    conflicts: tuple[tuple[Value, Value], ...] = ()
+    contended: tuple[str, ...] = ()
+    shares_nodes: bool = False
+    left_out: dict[str, tuple[str, ...]] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class _Theme:
+    """A mix of faults.
+
+    Attributes:
+        weight: Its share of the runs.
+        kinds: Those of them that the system suffers are injected.
+        own, others: The number of its own kinds, and of any kinds, that are added: the least tried.
+        always: Values that all its runs have; the other values of these options are drawn.
+        at_first: Values that its first run has, and then every other one.
+    """
+
+    weight: float
+    kinds: tuple[str, ...] = ()
+    own: int = 0
+    others: int = 0
+    always: Mapping[str, str] = field(default_factory=dict)
+    at_first: Mapping[str, str] = field(default_factory=dict)
+
+
+_PLAIN: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
+_DENSE: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
+_AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
+_PATIENT: Final = {TIMEOUT: str(LONG_TIMEOUT_MS), CLIENTS: "pinned", RATE: "100"}
+_ALONE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
+_CALM: Final = _Theme(6, always=_PLAIN, at_first={CLIENTS: "roaming", RATE: "400"})
+_THEMES: Final = (
+    _Theme(9, ("partition",), always=_PLAIN, at_first=_PATIENT),
+    _Theme(7, ("power",), always=_PLAIN),
+    _CALM,
+    _Theme(5.8, ("outage",), always=_PLAIN),
+    _Theme(5.6, ("partition", "kill", "pause"), always=_DENSE),
+    _Theme(5.4, ("kill",), always=_AT_EVENTS),
+    _Theme(5.2, ("crash",), always=_PLAIN, at_first=_ALONE),
+    _Theme(5, ("partition", "kill"), own=2, always=_DENSE),
+    _Theme(4.8, ("partition", "flapping"), always=_DENSE, at_first=_PATIENT),
+    _Theme(4.6, others=3, at_first=_DENSE),
+    _Theme(4.4, others=2),
+    _Theme(3.5, ("pause",), always=_PLAIN, at_first=_PATIENT),
+    _Theme(3.2, ("restart", "crash-loop", "outage"), always=_AT_EVENTS),
+    _Theme(3, ("power", "kill"), at_first={**_DENSE, **_ALONE}),
+    _Theme(2.8, ("membership", "transfer-storm", "partition"), at_first=_DENSE),
+    _Theme(2.5, others=1, always=_PLAIN),
+)
+
+
+def draw(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
+    """Yield the values for one run after another, without end."""
+    order = _Order(choices, rng)
+    while True:
+        yield order.next_run()
+
+
+def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[str, Any]:
+    """Return the options of a run as a user would type them; ``fixed`` ones overrule ``drawn``."""
+    typed = {"set": _pairs(fixed.get("set")), "option": _pairs(fixed.get("option"))}
+    plain: dict[str, Any] = {}
+    for name, text in drawn.items():
+        if name.startswith(SETTING):
+            typed["set"] += [] if text == "default" else [f"{name.removeprefix(SETTING)}={text}"]
+        elif name in (CLIENTS, KEYS):
+            typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
+        elif name in (WORKLOAD, FAULTS):
+            plain[name] = text
+        elif (name, text) not in _PLAIN.items():
+            plain[name] = True if name == AT_EVENTS else int(text)
+    return {**plain, **fixed, **{name: pairs or None for name, pairs in typed.items()}}
+
+
+def _pairs(given: object) -> list[str]:
+    if isinstance(given, Mapping):
+        return [f"{name}={value}" for name, value in given.items()]
+    return [given] if isinstance(given, str) else list(given) if isinstance(given, list) else []
+
+
+class _Order:
+    """Counts what the runs so far have tried, and chooses the next."""
+
+    def __init__(self, choices: Choices, rng: random.Random) -> None:
+        self._choices, self._rng = choices, rng
+        self._conflicts = {*choices.conflicts, *((b, a) for a, b in choices.conflicts)}
+        self._own = [kind for kind in choices.kinds if kind not in FAULT_KINDS]
+        self._themes = [theme for theme in _THEMES if self._is_possible(theme)]
+        if FAULTS not in choices.values:  # The user has chosen them.
+            self._themes = [_Theme(1)]
+        self._turns: Counter[int] = Counter()
+        self._alone: Counter[Value] = Counter()
+        self._together: Counter[tuple[Value, Value]] = Counter()
+
+    def _is_possible(self, theme: _Theme) -> bool:
+        kinds = self._choices.kinds
+        if theme.own or theme.others:
+            return bool(self._own if theme.own else kinds)
+        return not theme.kinds or theme.kinds[0] in kinds
+
+    def next_run(self) -> dict[str, str]:
+        themes, values = self._themes, self._choices.values
+        number = min(range(len(themes)), key=lambda n: (1 + 2 * self._turns[n]) / themes[n].weight)
+        theme, turn = themes[number], self._turns[number]
+        self._turns[number] += 1
+        kinds = [kind for kind in theme.kinds if kind in self._choices.kinds]
+        kinds += self._least_tried(self._own, theme.own)
+        kinds += self._least_tried(self._choices.kinds, theme.others)
+        chosen = [(FAULTS, kind) for kind in kinds or [NO_FAULTS]]
+        wanted = {**({} if turn % 2 else theme.at_first), **theme.always}
+        drawn = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
+        for name in (name for name in values if name != FAULTS):
+            drawn[name] = self._most_overdue(name, chosen, wanted.get(name))
+            chosen.append((name, drawn[name]))
+        self._alone.update(chosen)
+        self._together.update(permutations(chosen, 2))
+        drawn[TIME] = str(_TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1))
+        if theme is _CALM and self._is_contended(drawn):
+            drawn[KEYS] = "2"
+        return drawn
+
+    def _is_contended(self, drawn: Mapping[str, str]) -> bool:
+        return (drawn.get(WORKLOAD) or self._choices.fixed[WORKLOAD]) in self._choices.contended
+
+    def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
+        return sorted(kinds, key=lambda it: self._alone[FAULTS, it] + self._rng.random())[:count]
+
+    def _most_overdue(self, name: str, chosen: Sequence[Value], wanted: str | None) -> str:
+        values = self._choices.values[name]
+        possible = [
+            text
+            for text in values
+            if not any(((name, text), other) in self._conflicts for other in chosen)
+        ]
+        if wanted is not None and wanted in possible:
+            return wanted
+
+        def cost(text: str) -> float:
+            tried = self._alone[name, text] / 4 + sum(
+                self._together[(name, text), other] * (1 if other[0] == FAULTS else 0.1)
+                for other in chosen
+            )
+            return (1 + tried) * _rarity(name, values.index(text)) * self._rng.uniform(1, 1.2)
+
+        return min(possible or values, key=cost)
+
+
+def _rarity(name: str, rank: int) -> float:
+    """Return how many times less often a value is tried than the first one of its option."""
+    # Workloads are many, and each sees other anomalies.  Other sizes and rates cost more.
+    exponent = {WORKLOAD: 0.7, TIMEOUT: 0.3, NODES: 1.7, RATE: 1.5}.get(name, 1.2)
+    return float((rank + 1) ** exponent)
