@@ -114,6 +114,7 @@ class RedisWithSentinel(System):
         yield "repl-diskless-sync-delay 0"
         yield "repl-ping-replica-period 1"
         yield "repl-timeout 5"
+        yield "shutdown-timeout 1"  # By default, it waits ten seconds for a lost replica.
         # Sentinels learn of replicas from the master, and must get the addresses of the proxies.
         host, port = node.address_of(node.name, "redis").split(":")
         yield f"replica-announce-ip {host}"

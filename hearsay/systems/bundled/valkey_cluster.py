@@ -46,15 +46,19 @@ return held
 
 
 class Client:
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, idle: list[Any]) -> None:
         self.names = {node.address_of(name): name for name in node.members}
-        self.cluster: Any = ValkeyCluster(
-            startup_nodes=[ClusterNode(address.partition(":")[0], PORT) for address in self.names],
-            cluster_error_retry_attempts=0,  # Or a write whose answer is lost would be repeated.
-            decode_responses=True,
-            socket_connect_timeout=0.5,
-            socket_timeout=5,
-        )
+        self.idle = idle
+        try:
+            self.cluster = idle.pop()
+        except IndexError:
+            self.cluster = ValkeyCluster(
+                startup_nodes=[ClusterNode(it.partition(":")[0], PORT) for it in self.names],
+                cluster_error_retry_attempts=0,  # Or it would repeat a write whose answer is lost.
+                decode_responses=True,
+                socket_connect_timeout=0.5,
+                socket_timeout=2,
+            )
 
     def call(self, call: Call) -> Outcome:
         if not isinstance(call, Read | Write | Append | Add | CompareAndSet):
@@ -81,7 +85,8 @@ class Client:
         return Ok()
 
     def close(self) -> None:
-        self.cluster.close()
+        # A new driver first reads the table of all commands, which is too slow for each time-out.
+        self.idle.append(self.cluster)
 
 
 def numbers(answer: Any) -> Any:
@@ -97,6 +102,7 @@ class Cluster(System):
     smart_clients = True
     workloads = ("register", "set-full", "set")
     default_nodes = 2 * SHARDS
+    default_timeout_ms = 2500
     cluster_sizes = (2 * SHARDS, SHARDS)
     variants = {"rewrite_bytes": (4096,)}
     promises = "linearizable"  # Valkey does not promise it; this shows what a failover can lose.
@@ -108,6 +114,9 @@ class Cluster(System):
     failover: Literal["manual", "automatic"] = "manual"
     appendfsync: Literal["always", "everysec", "no"] = "always"
     rewrite_bytes: int = 64 * 2**20  # From this size on, the append-only file is rewritten.
+
+    def __init__(self) -> None:
+        self._idle_drivers: list[Any] = []
 
     def program(self, kind: str) -> str:
         installer = "conda install -c conda-forge"
@@ -121,13 +130,14 @@ class Cluster(System):
             *("--appendonly", "yes", "--appendfsync", self.appendfsync),
             *("--auto-aof-rewrite-min-size", str(self.rewrite_bytes)),
             *("--repl-diskless-sync-delay", "0"),
+            *("--shutdown-timeout", "1"),  # By default, it waits ten seconds for a lost replica.
             *("--cluster-enabled", "yes", "--cluster-node-timeout", "1000"),
             *("--cluster-require-full-coverage", "no"),  # Or one lost shard would stop them all.
             *("--cluster-replica-no-failover", "yes" if self.failover == "manual" else "no"),
         ]
 
     def connect(self, node: Node) -> Client:
-        return Client(node)
+        return Client(node, self._idle_drivers)
 
     def ready(self, node: Node) -> None:
         with direct(node.host) as server:
