@@ -41,6 +41,7 @@ from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import prepare, with_defaults
 from hearsay.systems.interface.settings import variants_of
 from hearsay.systems.interface.system import System, knows_leader, overrides
+from hearsay.systems.preview import clock_means_of
 from hearsay.user_workloads import stock_name, workloads_of
 from hearsay.workloads.options import options_of
 
@@ -232,7 +233,8 @@ def _tolerated(
     system: System, options: RunOptions
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
     """Return the names in journals for each kind of fault to draw, and why not for each other."""
-    catalogue, nodes = catalogue_of(system), node_names(options)
+    nodes = node_names(options)
+    catalogue = catalogue_of(system, clock_means_of(system, nodes, options.workload))
     suffered, kinds, reasons = catalogue.suffered(nodes), {}, {}
     for kind in catalogue.kinds:
         if kind not in suffered:

@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.campaign.choices import choices_for
 from hearsay.systems.faults import clock_means, fake_time
 from hearsay.systems.faults.executable import Build
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
 from hearsay.systems.means import Means
 from hearsay.systems.preview import clock_means_of
+from tests.processes import ROOT
 
 PYTHON = Path(sys.executable).name
 OPEN = "libfaketime or the vDSO"
@@ -53,6 +55,16 @@ def test_program_with_tcmalloc_gets_no_means(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setenv(fake_time.VARIABLE, "library")
     assert "hangs with libfaketime" in str(means_of(sys.executable).obstacle(Command()))
     assert clock_means.library_for([sys.executable]) is None
+
+
+@pytest.mark.parametrize("build", [None, Build.TCMALLOC])
+def test_campaign_draws_clock_faults_only_if_the_program_can_get_them(
+    build: Build | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(clock_means, "build_of", lambda _: build)
+    monkeypatch.setenv(fake_time.VARIABLE, "library")
+    choices = choices_for({"system": str(ROOT / "docs/store/system.py"), "workload": "register"})
+    assert ("skew" in choices.kinds) == (build is None)
 
 
 def test_means_is_left_open_if_the_program_is_unknown(tmp_path: Path) -> None:
