@@ -49,16 +49,20 @@ class Client:
     def __init__(self, node: Node, idle: list[Any]) -> None:
         self.names = {node.address_of(name): name for name in node.members}
         self.idle = idle
+        seeds = [ClusterNode(address.partition(":")[0], PORT) for address in self.names]
         try:
             self.cluster = idle.pop()
         except IndexError:
             self.cluster = ValkeyCluster(
-                startup_nodes=[ClusterNode(it.partition(":")[0], PORT) for it in self.names],
+                startup_nodes=seeds,
                 cluster_error_retry_attempts=0,  # Or it would repeat a write whose answer is lost.
                 decode_responses=True,
                 socket_connect_timeout=0.5,
                 socket_timeout=2,
             )
+        else:  # The driver forgets each node that fails, so it may know none by now.
+            self.cluster.nodes_manager.populate_startup_nodes(seeds)
+            self.cluster.nodes_manager.initialize()
 
     def call(self, call: Call) -> Outcome:
         if not isinstance(call, Read | Write | Append | Add | CompareAndSet):
