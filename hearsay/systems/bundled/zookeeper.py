@@ -8,13 +8,13 @@ To see stale reads, use --set reads=local --workload register --condition linear
 
 import json
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from socket import create_connection
 from typing import Any, Literal
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import BadVersionError, NodeExistsError, NoNodeError
+from kazoo.exceptions import BadVersionError, ConnectionLoss, NodeExistsError, NoNodeError
 from kazoo.handlers.threading import KazooTimeoutError
 
 from hearsay import (
@@ -99,8 +99,9 @@ def server_id(name: str) -> int:
 
 
 def server_line(node: Node, name: str) -> str:
-    """Return the line that makes `name` a member: "server.1=10.0.0.1:2888:3888"."""
-    return f"server.{server_id(name)}={node.address_of(name, 'quorum')}:{node.port('election')}"
+    """Return the line that makes `name` a member: "server.1=10.0.0.1:2888:3888;2181"."""
+    quorum = node.address_of(name, "quorum")
+    return f"server.{server_id(name)}={quorum}:{node.port('election')};{node.port()}"
 
 
 def knows_itself(node: Node) -> bool:
@@ -115,14 +116,11 @@ def knows_itself(node: Node) -> bool:
 
 def reconfigure(nodes: Sequence[Node], joining: str | None, leaving: str | None) -> None:
     for node in nodes:
-        try:
-            client = Client(node)
-        except KazooTimeoutError:
-            continue
-        with closing(client):
-            client.zk.reconfig_async(joining, leaving, None, -1).get(timeout=5)
+        # The leader's own removal breaks all connections.  It does no harm to ask again.
+        with suppress(ConnectionLoss, KazooTimeoutError), closing(Client(node)) as client:
+            client.zk.reconfig_async(joining, leaving, None, -1).get(timeout=2)
             return
-    raise ConnectionError("no node serves")
+    raise ConnectionError("no node confirmed the change")
 
 
 class ZooKeeper(System):
@@ -165,7 +163,6 @@ class ZooKeeper(System):
     def configure(self, node: Node) -> None:
         settings = {
             "dataDir": node.directory,
-            "clientPort": node.port(),
             "forceSync": "yes" if self.fsync else "no",
             "snapCount": self.snap_count,
             "preAllocSize": 256,  # Kilobytes for each log file, instead of 64 MB.
