@@ -6,10 +6,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from hearsay.campaign.drawing import (
     AT_EVENTS,
     AT_ONCE,
     CLIENTS,
+    DEFAULT,
     FAULTS,
     KEYS,
     LONG_TIMEOUT_MS,
@@ -39,7 +42,7 @@ from hearsay.system_table import SYSTEMS
 from hearsay.system_under_test.control import Damageable
 from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import prepare, with_defaults
-from hearsay.systems.interface.settings import variants_of
+from hearsay.systems.interface.settings import variants_of, with_settings
 from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.preview import clock_means_of
 from hearsay.user_workloads import stock_name, workloads_of
@@ -84,13 +87,14 @@ class _Survey:
 
     def choices(self) -> Choices:
         values = {
-            WORKLOAD: self._possible(WORKLOAD, self._workloads()),
+            WORKLOAD: self._possible(WORKLOAD, listed := self._workloads()),
             NODES: self._possible(NODES, self._sizes()),
             **self._variants(),
             **self._of_clients(),
         }
+        workloads = values[WORKLOAD] or listed
         kinds: dict[str, tuple[str, ...]] = {}
-        conflicts = list(self._conflicts_of_variants(values))
+        conflicts = list(self._conflicts_of_variants(values, workloads))
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._kinds(values, conflicts)
             values |= {FAULTS: (NO_FAULTS, *kinds), AT_ONCE: ("1", "2", "3") if kinds else ()}
@@ -102,7 +106,7 @@ class _Survey:
             values={name: some for name, some in values.items() if some and self._is_open(name)},
             kinds=kinds,
             conflicts=tuple(conflicts),
-            contended=tuple(filter(self._has_many_keys, self._workloads())),
+            contended=tuple(filter(self._has_many_keys, workloads)),
             shares_nodes=overrides(self._system, "address"),
             left_out={why: tuple(names) for why, names in self._left_out.items()},
         )
@@ -155,15 +159,15 @@ class _Survey:
         return [] if is_fixed else [str(size) for size in sizes]
 
     def _variants(self) -> dict[str, tuple[str, ...]]:
-        """Return the values of each setting that may vary; the last is the default."""
+        """Return the values of each setting that may vary, the default among them."""
         defaults = {it.attribute: it for it in options_of(self._system, System)}
         found = {}
         for name, texts in variants_of(self._system).items():
             option = defaults[name.replace("-", "_")]
             default = getattr(self._system, option.attribute)
-            others = (text for text in texts if option.parse(text) != default)
-            if possible := self._possible(SETTING + name, others):
-                found[SETTING + name] = (*possible, "default")
+            others = [text for text in texts if option.parse(text) != default]
+            if others and self._is_open(SETTING + name):
+                found[SETTING + name] = (others[0], DEFAULT, *others[1:])
         return found
 
     def _of_clients(self) -> dict[str, tuple[str, ...]]:
@@ -172,7 +176,9 @@ class _Survey:
         if _IMPATIENT & self._options.workload_options.keys():
             timeouts = [usual]
         contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
-        promise = self._options.condition or self._options.consistency_model or ""
+        promise = (
+            self._options.condition or self._options.consistency_model or self._system.promises
+        )
         if any(word in promise for word in _STICKY):
             self._left_out[f"{promise} holds only at one node"].append("roaming clients")
             contacts = []
@@ -184,36 +190,38 @@ class _Survey:
         }
 
     def _has_many_keys(self, workload: str) -> bool:
-        try:
-            _, options = self._prepare({WORKLOAD: workload})
-        except BadInput:
-            return False
+        typed = typed_options(self._fixed, {WORKLOAD: workload})
+        options = RunOptions(seed=0, **read_options(with_defaults(typed)))
         if KEYS in options.workload_options:  # The user or the system has a reason.
             return False
         keys = getattr(workload_of(options), KEYS.replace("-", "_"), 0)
         return isinstance(keys, int) and keys > 2 and not options.workload_place
 
     def _conflicts_of_variants(
-        self, values: Mapping[str, tuple[str, ...]]
+        self, values: Mapping[str, tuple[str, ...]], workloads: Iterable[str]
     ) -> Iterator[tuple[Value, Value]]:
         """Yield the workloads that a variant rules out, by changing what the system promises."""
+        usual = self._system
         for name, text in _settings_in(values):
-            system, _ = self._prepare({name: text})
-            if (system.promises, system.workloads) != (
-                self._system.promises,
-                self._system.workloads,
-            ):
-                for workload in values[WORKLOAD]:
+            system = self._with(name, text)[0]
+            if (system.promises, system.workloads) != (usual.promises, usual.workloads):
+                for workload in workloads:
                     if self._obstacle({name: text, WORKLOAD: workload}):
                         yield (name, text), (WORKLOAD, workload)
+
+    def _with(self, name: str, text: str) -> tuple[System, RunOptions]:
+        """Return the system and the options as a variant or a size changes them."""
+        if name == NODES:
+            return self._system, replace(self._options, nodes=int(text))
+        return with_settings(self._system, {name.removeprefix(SETTING): text}), self._options
 
     def _kinds(
         self, values: Mapping[str, tuple[str, ...]], conflicts: list[tuple[Value, Value]]
     ) -> dict[str, tuple[str, ...]]:
         """Return the kinds of faults to draw; add the sizes and variants that rule one out."""
-        usual, reasons = _tolerated(*self._prepare())
+        usual, reasons = _tolerated(self._system, self._options)
         others = [*((NODES, size) for size in values[NODES]), *_settings_in(values)]
-        by_value = {value: _tolerated(*self._prepare(dict([value])))[0] for value in others}
+        by_value = {value: _tolerated(*self._with(*value))[0] for value in others}
         conflicts += [
             (value, (FAULTS, kind))
             for value, kinds in by_value.items()
@@ -226,7 +234,8 @@ class _Survey:
 
 
 def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
-    return [(name, it) for name in values if name.startswith(SETTING) for it in values[name][:-1]]
+    names = (name for name in values if name.startswith(SETTING))
+    return [(name, text) for name in names for text in values[name] if text != DEFAULT]
 
 
 def _tolerated(

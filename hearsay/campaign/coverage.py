@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from hearsay.campaign.drawing import FAULTS, NO_FAULTS, Choices
+from hearsay.campaign.drawing import FAULTS, NO_FAULTS, Choices, pairs_in
 from hearsay.campaign.records import Findings, Ran
 from hearsay.campaign.task import Task
 
@@ -63,6 +63,4 @@ def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:
 
 
 def _spelled(value: object) -> str:
-    if isinstance(value, dict):
-        value = [f"{name}={setting}" for name, setting in value.items()]
-    return ",".join(value) if isinstance(value, list) else str(value)
+    return ",".join(pairs_in(value)) if isinstance(value, list | dict) else str(value)

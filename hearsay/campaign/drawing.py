@@ -35,8 +35,10 @@ WORKLOAD, FAULTS, NODES, TIME, TIMEOUT, RATE = (
 AT_ONCE, AT_EVENTS, CLIENTS, KEYS = "at_once", "at_events", "clients", "keys-active"
 SETTING: Final = "set "
 """The prefix of the names that stand for settings of the system."""
+DEFAULT: Final = "(default)"
+"""The value of a setting that is left as it is."""
 NO_FAULTS: Final = "none"
-LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 1000
+LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
 _TIMES_S: Final = (18, 18, 26, 18, 26, 45)
@@ -122,11 +124,11 @@ def draw(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
 
 def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[str, Any]:
     """Return the options of a run as a user would type them; ``fixed`` ones overrule ``drawn``."""
-    typed = {"set": _pairs(fixed.get("set")), "option": _pairs(fixed.get("option"))}
+    typed = {"set": pairs_in(fixed.get("set")), "option": pairs_in(fixed.get("option"))}
     plain: dict[str, Any] = {}
     for name, text in drawn.items():
         if name.startswith(SETTING):
-            typed["set"] += [] if text == "default" else [f"{name.removeprefix(SETTING)}={text}"]
+            typed["set"] += [] if text == DEFAULT else [f"{name.removeprefix(SETTING)}={text}"]
         elif name in (CLIENTS, KEYS):
             typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS):
@@ -136,10 +138,11 @@ def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[st
     return {**plain, **fixed, **{name: pairs or None for name, pairs in typed.items()}}
 
 
-def _pairs(given: object) -> list[str]:
+def pairs_in(given: str | Iterable[str] | Mapping[str, object] | None) -> list[str]:
+    """Return the "NAME=VALUE" texts of ``--set`` or ``--option``, in whichever form they came."""
     if isinstance(given, Mapping):
         return [f"{name}={value}" for name, value in given.items()]
-    return [given] if isinstance(given, str) else list(given) if isinstance(given, list) else []
+    return [given] if isinstance(given, str) else list(given or ())
 
 
 class _Order:
@@ -171,6 +174,8 @@ class _Order:
         kinds += self._least_tried(self._own, theme.own)
         kinds += self._least_tried(self._choices.kinds, theme.others)
         chosen = [(FAULTS, kind) for kind in kinds or [NO_FAULTS]]
+        if WORKLOAD not in values:  # A variant must suit the user's workload, too.
+            chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
         wanted = {**({} if turn % 2 else theme.at_first), **theme.always}
         drawn = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
         for name in (name for name in values if name != FAULTS):
@@ -179,12 +184,9 @@ class _Order:
         self._alone.update(chosen)
         self._together.update(permutations(chosen, 2))
         drawn[TIME] = str(_TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1))
-        if theme is _CALM and self._is_contended(drawn):
+        if theme is _CALM and dict(chosen)[WORKLOAD] in self._choices.contended:
             drawn[KEYS] = "2"
         return drawn
-
-    def _is_contended(self, drawn: Mapping[str, str]) -> bool:
-        return (drawn.get(WORKLOAD) or self._choices.fixed[WORKLOAD]) in self._choices.contended
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
         return sorted(kinds, key=lambda it: self._alone[FAULTS, it] + self._rng.random())[:count]

@@ -58,3 +58,16 @@ def test_a_process_that_takes_too_long_is_ended_and_the_rest_goes_on() -> None:
 
     with Pool(never_ends_with_one, 1, lost=lost, seconds_max=0.3) as pool:
         assert list(pool.spread(range(3))) == [(0, 0), (1, -1), (2, 2)]
+
+
+def test_workers_without_room_stay_idle() -> None:
+    with Pool(lambda _: os.getpid(), 3, has_room=lambda _: False) as pool:
+        processes = [process for _, process in pool.spread(range(4))]
+    assert (len(processes), len(set(processes))) == (4, 1)
+
+
+def test_a_worker_may_have_workers() -> None:
+    def total(count: int) -> int:
+        return sum(result for _, result in spread(abs, range(count), 2))
+
+    assert dict(spread(total, (3, 4), 2)) == {3: 3, 4: 6}

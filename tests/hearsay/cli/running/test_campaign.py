@@ -167,6 +167,7 @@ def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
         "inconclusive": 0,
         "environment": 0,
         "unharmed": 0,
+        "disturbed": 0,
     }
     groups = summary["groups"]
     assert isinstance(groups, list)

@@ -1,0 +1,250 @@
+"""A campaign that draws its live runs: what it draws, in which order, and how it judges them."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.campaign import work
+from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
+from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
+from hearsay.campaign.records import DISTURBED, Ran, Record, Shrunk
+from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
+from hearsay.campaign.summary import Summary, summarize
+from hearsay.campaign.task import Task
+from hearsay.errors import BadInput
+from hearsay.runs.store import RunStore
+from hearsay.web.campaign_page import page
+from tests.hearsay.campaign.findings import failing, ran, shrunk
+from tests.hearsay.campaign.test_conduct import Nobody
+from tests.hearsay.cli.hearsay import hearsay
+from tests.hearsay.library.test_shrink import store as store  # noqa: PLC0414  A fixture.
+from tests.processes import ROOT
+
+SYSTEM = """
+from hearsay import System, fault
+
+class Store(System):
+    workloads = ("register", "append", "set-full")
+    cluster_sizes = (1, 5)
+    variants = {{"batch_size": (1, 8), "weak": (True,)}}
+    failpoints = ("clock", "disk", "power", "crash")
+    batch_size: int = 8
+    weak: bool = False
+    @property
+    def promises(self): return "snapshot-isolation" if self.weak else ""
+    def command(self, node): return ["true"]
+    def connect(self, node): raise NotImplementedError
+    def impose(self, node, failpoint): ...
+    def lift(self, node, failpoint): ...
+    @fault
+    def tidy(self, node): "Compact."
+    {more}
+
+system = Store()
+"""
+PLAIN = 'variants, cluster_sizes, workloads = {}, (), ("register",)'
+
+
+def system_in(folder: Path, more: str = "") -> str:
+    path = folder / "drawn_store.py"
+    path.write_text(SYSTEM.format(more=more))
+    return str(path)
+
+
+def drawn(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
+    spec, _ = spec_for({"system": system, "seed": 7, **typed}, runs)
+    return tasks_of(spec, 0, choices_of(spec))
+
+
+def values(tasks: Iterable[Task], field: str) -> set[Any]:
+    return {task.given.get(field) for task in tasks}
+
+
+def kinds(tasks: Iterable[Task]) -> set[str]:
+    return {kind for task in tasks for kind in task.given["faults"]}
+
+
+def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
+    tasks = drawn(system_in(tmp_path), 50)
+    first = tasks[:12]
+    assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "outage", "tidy"}
+    assert () in values(first, "faults")
+    assert values(first, "workload") == {"register", "append", "set-full"}
+    assert values(first, "at_events") == {None, True}
+    assert values(first, "operation_timeout_ms") == {1000, 8000}
+    assert values(first, "nodes") >= {1, 3}
+    assert {"clients": "roaming"} in [task.given.get("workload_options") for task in first]
+    assert first[0].given["settings"] == {"batch_size": "1"}, "the variant, with a partition"
+    assert any("batch_size" not in task.given.get("settings", {}) for task in first)
+    assert any("weak" in task.given.get("settings", {}) for task in tasks)
+    assert 5 in values(tasks, "nodes")
+    assert kinds(tasks).isdisjoint({"damage", "tear", "lossy", "membership"})
+    for task in tasks:
+        check_task(task)
+
+
+def test_a_file_draws_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
+    system, file = system_in(tmp_path, PLAIN), tmp_path / "night.toml"
+    file.write_text(
+        f'[[matrix]]\nworld = "live"\ndraw = true\nsystem = "{system}"\nseeds = "7..46"'
+    )
+    spec, _ = read_spec(file)
+    tasks = drawn(system)
+    assert tasks_of(spec, 0, choices_of(spec)) == tasks
+    assert [task.drawn for task in drawn(system, seed=8)] != [task.drawn for task in tasks]
+
+
+def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
+    fixed = {"faults": "partition", "time": 5, "rate": 7, "workload": "append"}
+    tasks = drawn(
+        system_in(tmp_path),
+        set=["batch-size=3", "weak=no"],
+        option=["clients=pinned"],
+        **fixed,  # type: ignore[arg-type]
+    )
+    for field, value in (("faults", ("partition",)), ("time_s", 5), ("rate_hz", 7)):
+        assert values(tasks, field) == {value}
+    for task in tasks:
+        assert task.given["settings"] == {"batch-size": "3", "weak": "no"}
+        assert task.given["workload_options"] == {"clients": "pinned"}
+    assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
+
+
+def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
+    more = 'tolerated_faults = ("pause",); promises = "sequential"; workloads = ()'
+    tasks = drawn(system_in(tmp_path, more))
+    assert kinds(tasks) == {"pause"}
+    assert values(tasks, "workload") == {"register"}
+    assert not any("clients" in task.given.get("workload_options", {}) for task in tasks)
+    tasks = drawn("maelstrom", set=["bin=true"], workload="echo")
+    assert "kill" not in kinds(tasks)
+    assert values(tasks, "operation_timeout_ms") == {5000}, "a time-out would count against it"
+
+
+@pytest.mark.parametrize(
+    ("more", "problem"),
+    [
+        ('variants = {"colour": (1,)}', "variants: colour: Store has no such option"),
+        ('variants = {"batch_size": ("many",)}', "variants: batch_size: 'many' is not"),
+        ('variants = {"batch_size": 1}', "it must give options a tuple"),
+        ("cluster_sizes = (0,)", "not a tuple of numbers of nodes"),
+        ("cluster_sizes = 3", "needs a comma"),
+        ('tolerated_faults = ("kil",)', "tolerated_faults: 'kil' is not one of"),
+        ('tolerated_faults = "kill"', "needs a comma"),
+    ],
+)
+def test_a_wrong_declaration_is_named(tmp_path: Path, more: str, problem: str) -> None:
+    with pytest.raises(BadInput, match=problem):
+        drawn(system_in(tmp_path, more))
+
+
+@dataclass(slots=True)
+class Workers:
+    """Fake workers that give each run the result of ``outcome``."""
+
+    outcome: Callable[[int], Ran]
+    count: int = 1
+
+    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
+        for item in items:
+            assert isinstance(item, Run | Shrink)
+            number = item.task.number
+            yield item, self.outcome(number) if isinstance(item, Run) else shrunk(number, "kill")
+
+
+def conducted(folder: Path, outcome: Callable[[int], Ran]) -> Summary:
+    spec, text = spec_for({"system": system_in(folder, PLAIN)}, 10)
+    spec = replace(spec, budget=replace(spec.budget, seconds=None))
+    directory, record = open_campaign(folder / "runs", None, spec, text, fresh=False)
+    with directory:
+        it = Conductor(directory, record, Workers(outcome), Nobody())
+        ending = it.conduct()
+    return summarize(
+        "x/1", record, it.tasks, it.findings, it.groups(), ending=ending, ended="", seconds=1
+    )
+
+
+@pytest.mark.parametrize(
+    ("verdict", "runs", "code"),
+    [(DISTURBED, 4, 0), ("unharmed", 4, 0), (DISTURBED, 6, 3), ("environment", 1, 4)],
+)
+def test_a_few_disturbed_runs_leave_a_campaign_valid(
+    tmp_path: Path, verdict: str, runs: int, code: int
+) -> None:
+    assert conducted(tmp_path, lambda n: ran(n, verdict if n < runs else "valid")).exit_code == code
+
+
+def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
+    results = {
+        0: replace(failing(0, "isolate"), effective=("isolate",)),
+        1: replace(ran(1, DISTURBED), effective=("lose-power",)),
+    }
+    summary = conducted(tmp_path, lambda number: results.get(number, ran(number)))
+    (coverage,) = summary.coverage
+    assert coverage.reached["faults"] == ("none", "partition")
+    assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
+    assert "damage, tear: only with System.tolerates_damage" in page(summary)
+    assert summary.groups[0].shape == ("kill",)
+
+
+def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_path: Path) -> None:
+    spec, text = spec_for({"system": system_in(tmp_path, PLAIN)}, 10)
+    directory, first = open_campaign(tmp_path / "runs", None, spec, text, fresh=False)
+    directory.close()
+    (tmp_path / "other").mkdir()
+    other, _ = spec_for({"system": system_in(tmp_path / "other", "cluster_sizes = ()")}, 10)
+    directory, resumed = open_campaign(tmp_path / "runs", None, other, text, fresh=False)
+    directory.close()
+    assert resumed == first
+
+
+def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
+    missing = ran(0, "environment", sentence="The environment failed: try: apt install store")
+    with pytest.raises(CannotRun) as stuck:
+        conducted(tmp_path, lambda number: replace(missing, task=number, is_bad_input=True))
+    assert isinstance(stuck.value.error, BadInput)
+    assert str(stuck.value.error) == "try: apt install store"
+
+
+def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
+    spec, text = spec_for({"system": "tidied.py", "faults": "tidy"}, 10)
+    directory, record = open_campaign(store.root, None, spec, text, fresh=True)
+    directory.close()
+    place = WorkerSettings(
+        store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
+    )
+    task, failed = tasks_of(spec, 0, record.choices)[0], store.find("latest").path
+    name = f"{failed.parent.name}/{failed.name}"
+    result = work.perform(
+        place, Shrink(task=task, finding="linearizable: nonlinearizable", run=name)
+    )
+    assert isinstance(result, Shrunk)
+    assert (result.problem, result.shape) == ("", ("tidy",))
+    assert (store.root / result.run / "schedule.toml").is_file()
+
+
+@pytest.mark.deep
+@pytest.mark.live
+def test_a_missing_server_is_told_once_and_leaves_nothing_to_resume(tmp_path: Path) -> None:
+    system = system_in(tmp_path, "def command(self, node): raise OSError('apt install store')")
+    done = hearsay("campaign", "--system", system, "--nodes", "1", "--store", tmp_path / "runs")
+    assert done.returncode == 2, done
+    assert (done.stdout + done.stderr).count("apt install store") == 1
+    assert not list(tmp_path.glob("runs/campaigns/*/*"))
+
+
+@pytest.mark.deep
+@pytest.mark.live
+def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
+    system = ("--system", str(ROOT / "tests/hearsay/systems/sets_on_disk.py"), "--set", "syncs=no")
+    more = ("--workload", "set", "--nodes", "1", "--faults", "none", "--time", "2")
+    done = hearsay("run", *system, *more, "--store", tmp_path)
+    assert done.returncode == 0, done
+    assert f"hearsay campaign {shlex.join(system)} --seconds 300" in done.stdout
