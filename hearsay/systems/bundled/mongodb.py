@@ -19,8 +19,6 @@ from pymongo.errors import DuplicateKeyError, PyMongoError, ServerSelectionTimeo
 from pymongo.read_concern import ReadConcern
 
 from hearsay import (
-    Add,
-    Append,
     Call,
     CompareAndSet,
     Failed,
@@ -97,13 +95,12 @@ class Client:
 
     def step(self, step: Step, session: ClientSession | None = None) -> object:
         document = {"_id": step.key}
-        match step:
-            case Read():
-                return (self.documents.find_one(document, session=session) or {}).get("value")
-            case Write(value=value):
-                change: dict[str, Any] = {"$set": {"value": value}, **CHANGE}
-            case Append(element=element) | Add(element=element):
-                change = {"$push": {"value": element}}
+        if isinstance(step, Read):
+            return (self.documents.find_one(document, session=session) or {}).get("value")
+        if isinstance(step, Write):
+            change: dict[str, Any] = {"$set": {"value": step.value}, **CHANGE}
+        else:
+            change = {"$push": {"value": step.element}}
         return self.documents.update_one(document, change, upsert=True, session=session)
 
     def close(self) -> None:
