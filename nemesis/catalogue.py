@@ -10,6 +10,7 @@ from typing import Final
 
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, kind_of
+from hearsay.nemesis.faults.clock import sets_only_wall_clock
 from hearsay.nemesis.faults.damage import is_damage, needs_files
 from hearsay.nemesis.fitting import misfit
 from hearsay.nemesis.kinds import (
@@ -168,6 +169,8 @@ class Catalogue:
 def _why_not_simulated(fault: Fault) -> str | None:
     if needs_files(fault):
         return "simulated nodes have no files"
+    if sets_only_wall_clock(fault):
+        return "simulated nodes have no wall clock"
     why = fault.why_unknown(at_calls=False) if isinstance(fault, CrashAt) else None
     return why and f"the simulator {why}"
 

@@ -313,6 +313,11 @@ _SKEW: Final = (
     SkewClock(AnyNode(), -1 * SECOND),
     SkewClock(Minority(), 500 * MS),
 )
+_WALL_CLOCK: Final = (
+    SkewClock(Leader(), 8 * SECOND, wall_only=True),
+    SkewClock(AnyNode(), -8 * SECOND, wall_only=True),
+    SkewClock(All(), 3_600 * SECOND, wall_only=True),
+)
 _STROBE: Final = (
     StrobeClock(Leader(), Nanos(200 * MS), Nanos(100 * MS)),
     StrobeClock(Follower(), Nanos(2 * SECOND), Nanos(500 * MS)),
@@ -431,6 +436,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "strobe": FaultKind(
         "clocks jump forward and back all the time", _always(*_STROBE), unsafe_for_leases=True
+    ),
+    "wall-clock": FaultKind(
+        "only wall clocks are set wrong and corrected, as by an operator or NTP",
+        _always(*_WALL_CLOCK),
     ),
     "tear": FaultKind(
         "nodes are killed during a write, which leaves half a record in the log", _always(*_TEAR)

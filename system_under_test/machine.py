@@ -23,14 +23,15 @@ class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
     offset_ns: int
 
 
-class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
+class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed", omit_defaults=True):
     """A clock that is ahead by ``offset_ns``, or behind if that is negative, until this is lifted.
 
     Lifting removes the offset. A monotonic clock that was ahead then stands still until the true
-    time catches up.
+    time catches up. With ``wall_only``, monotonic clocks stay right; failpoints never get that.
     """
 
     offset_ns: int
+    wall_only: bool = False
 
 
 class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):

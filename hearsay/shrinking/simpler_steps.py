@@ -151,7 +151,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         case BumpClock(target=target, offset_ns=offset):
             sign = 1 if offset > 0 else -1
             yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
-        case SkewClock(target=target, offset_ns=offset):
+        case SkewClock(target=target, offset_ns=offset, wall_only=False):
             yield BumpClock(target, offset)
         case StrobeClock(target=target, offset_ns=offset):
             yield BumpClock(target, offset)

@@ -19,6 +19,7 @@ from hearsay.nemesis.fault import (
     HealAll,
 )
 from hearsay.nemesis.faults.base import LinkFault
+from hearsay.nemesis.faults.clock import sets_only_wall_clock
 from hearsay.nemesis.faults.damage import is_damage, needs_files
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
 from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
@@ -95,6 +96,8 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
         why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
         if why is None and isinstance(fault, CrashAt):
             why = fault.why_unknown(at_calls=at_calls)
+        if sets_only_wall_clock(fault) and "clock" in system.failpoints:
+            why = "has failpoints for clocks, and those cannot set only the wall clock"
         return f"{type(system).__name__} {why}" if why else trial(means(fault))
 
     def is_routine(fault: Fault) -> bool:

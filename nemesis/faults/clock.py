@@ -63,16 +63,20 @@ class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
         )
 
 
-class SkewClock(ClockFault, frozen=True, tag="skew-clock"):
-    """A fault that makes the target's clocks wrong; it is undone by setting them right."""
+class SkewClock(ClockFault, frozen=True, tag="skew-clock", omit_defaults=True):
+    """A fault that makes the target's clocks wrong; it is undone by setting them right.
+
+    With ``wall_only``, monotonic clocks stay right, as when an operator or NTP sets a clock.
+    """
 
     offset_ns: int
+    wall_only: bool = False
 
     def condition(self) -> Skewed:
-        return Skewed(self.offset_ns)
+        return Skewed(self.offset_ns, self.wall_only)
 
     def _words(self) -> str:
-        return f"off by {self.offset_ns / 1e6:+g} ms"
+        return f"off by {self.offset_ns / 1e6:+g} ms{' (only the wall clock)' * self.wall_only}"
 
 
 class DriftClock(ClockFault, frozen=True, tag="drift-clock"):
@@ -104,3 +108,7 @@ class StrobeClock(ClockFault, frozen=True, tag="strobe-clock"):
 
 
 AnyClockFault: TypeAlias = BumpClock | SkewClock | DriftClock | StrobeClock
+
+
+def sets_only_wall_clock(fault: object) -> bool:
+    return isinstance(fault, SkewClock) and fault.wall_only

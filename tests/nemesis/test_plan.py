@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, Isolate, Kill, MajoritiesRing, Pause, Terminate, kind_of
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, variants_of
@@ -41,7 +42,7 @@ def test_thirty_seconds_hold_six_faults_of_differing_kinds(seed: int) -> None:
 @settings(deadline=None)
 @given(
     st.integers(),
-    st.frozensets(st.sampled_from(KINDS)),
+    st.frozensets(st.sampled_from(list(STOCK.suffered()))),
     st.integers(2, 9),
     st.integers(1, 300 * SECOND),
 )
@@ -60,7 +61,7 @@ def test_any_plan_is_lawful_and_ends_in_time(
 
 def test_the_seed_alone_decides() -> None:
     def drawn(seed: int) -> str:
-        return plan(random.Random(seed), KINDS, node_names(5), HALF_MINUTE).describe()
+        return plan(random.Random(seed), STOCK.routine(), node_names(5), HALF_MINUTE).describe()
 
     assert drawn(7) == drawn(7)
     assert len({drawn(seed) for seed in range(20)}) == 20

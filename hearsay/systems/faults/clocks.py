@@ -34,14 +34,19 @@ class NodeClock:
     Attributes:
         environment: What the node's command needs in addition; nothing without libfaketime.
         handlers: What its supervisor needs; none if the vDSO cannot be patched here.
+        wall_only: True if its monotonic clocks will stay right, so that the vDSO can serve any
+            program.
     """
 
-    def __init__(self, node: str, library: Path | None, file: Path) -> None:
-        """Preload the libfaketime at ``library``, if given; it reads the time from ``file``."""
+    def __init__(
+        self, node: str, library: Path | None, file: Path, *, wall_only: bool = False
+    ) -> None:
+        """Preload the libfaketime at ``library`` if it is needed; it reads the time in ``file``."""
         self._node = node
+        self.wall_only: Final = wall_only and not vdso_obstacle()
         self._deviation = Deviation()
         self._leased = LeasedTime(self._deviation)
-        self._fake = None if library is None else FakeTime(library, file)
+        self._fake = None if library is None or self.wall_only else FakeTime(library, file)
         self._strobe: asyncio.TimerHandle | None = None
         self.environment: Final = {} if self._fake is None else self._fake.environment
         self.handlers: Final[Sequence[Handler]] = () if vdso_obstacle() else (self._leased,)
@@ -125,5 +130,6 @@ async def starting(
             raise ProcessFailed(f"{failure}\n{hint}") from failure
         raise
     for node, root in roots().items() if is_first else ():
-        if node in clocks and (unserved := await asyncio.to_thread(why_unserved, root)):
+        is_examined = node in clocks and not clocks[NodeId(node)].wall_only
+        if is_examined and (unserved := await asyncio.to_thread(why_unserved, root)):
             raise UnsupportedFault(problem.format(node, unserved))

@@ -32,6 +32,7 @@ class Setting:
     Attributes:
         offset_ns: How far jumps have put it ahead, or behind if negative.
         gained_ns: How far drifts have put it ahead, in addition.
+        wall_ns: How far the wall clock is ahead, in addition.
         ppm: By how many parts per million it runs too fast.
         until: The time of its next jump, if one is already known.
         causes: The conditions that contribute; a strobe does so only while it is ahead.
@@ -39,6 +40,7 @@ class Setting:
 
     offset_ns: int
     gained_ns: int
+    wall_ns: int
     ppm: int
     until: int | None
     causes: tuple[ActiveCondition, ...]
@@ -76,11 +78,13 @@ class Deviation:
     def at(self, now: int) -> Setting:
         """Return the setting at ``now``, or at the latest change if that is later."""
         now = max(now, self._changed)
-        offset_ns, ppm = self._bumped_ns, 0
+        offset_ns, wall_ns, ppm = self._bumped_ns, 0, 0
         causes: list[ActiveCondition] = []
         jumps: list[int] = []
         for imposed in self.imposed:
             match condition := imposed.condition:
+                case Skewed(wall_only=True):
+                    wall_ns += condition.offset_ns
                 case Bumped() | Skewed():
                     offset_ns += condition.offset_ns
                 case Drifting():
@@ -99,6 +103,7 @@ class Deviation:
         return Setting(
             offset_ns=offset_ns,
             gained_ns=self._gained_ns + (now - self._changed) * ppm // PPM,
+            wall_ns=wall_ns,
             ppm=ppm,
             until=min(jumps, default=None),
             causes=tuple(causes),

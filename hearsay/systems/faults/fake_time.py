@@ -3,6 +3,9 @@
 The library is preloaded into every process of a node. It keeps rereading a file with the clock's
 offset and speed. This affects every clock, so even a monotonic clock may go back. A drift is
 computed from the start of the process, so imposing or lifting one also makes the clock jump.
+
+The library's switch that spares monotonic clocks breaks sleeps until a deadline (EINVAL in Python's
+``time.sleep``), so it cannot set only the wall clock.
 """
 
 from __future__ import annotations
@@ -61,7 +64,10 @@ class FakeTime:
     def show(self, setting: Setting) -> None:
         """Note whether the node has read the present setting, and go on to ``setting``."""
         if self._was_read():
-            self._setting.note_reading(None if self._setting.ppm else self._setting.offset_ns)
+            old = self._setting
+            old.note_reading(None if old.ppm else old.offset_ns + old.wall_ns)
+            for cause in old.causes if old.wall_ns else ():
+                cause.seen += " (libfaketime sets monotonic clocks, too)"
         self._write(setting)
 
     def _was_read(self) -> bool:
@@ -70,6 +76,7 @@ class FakeTime:
     def _write(self, setting: Setting) -> None:
         self._setting = setting
         new = self._file.with_name(f"{self._file.name}.new")
-        new.write_text(f"{setting.offset_ns / 1e9:+.6f} x{1 + setting.ppm / PPM:.6f}\n", "ascii")
+        offset_s = (setting.offset_ns + setting.wall_ns) / 1e9
+        new.write_text(f"{offset_s:+.6f} x{1 + setting.ppm / PPM:.6f}\n", "ascii")
         os.utime(new, (0, new.stat().st_mtime))
         new.replace(self._file)  # Atomic, since the library may read the file at any moment.

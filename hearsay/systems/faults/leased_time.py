@@ -100,8 +100,9 @@ class LeasedTime:
                     error=setting.offset_ns + setting.gained_ns,
                     ppm=setting.ppm,
                     floor=max(old.floor, _shown(old, old.until)),
+                    wall=setting.wall_ns,
                 )
-            self._setting.note_reading(_shown(self._lease, now) - now)
+            self._setting.note_reading(_shown(self._lease, now) + self._lease.wall - now)
             return self._lease
 
 
@@ -127,7 +128,7 @@ def vdso_obstacle() -> str | None:
 
 
 def _shown(lease: TimeLease, now: int) -> int:
-    """Compute what the stub does, without floor and origin; round up where it may round down."""
+    """Compute a monotonic reading without floor and origin; round up where the stub may not."""
     return now + lease.error - (lease.since - now) * lease.ppm // PPM
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from hearsay.nemesis.fault import CrashAt, Fault, LosePower
-from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.faults.clock import ClockFault, sets_only_wall_clock
 from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.system_under_test.control import (
     Corruption,
@@ -107,10 +107,12 @@ class Machines(Damaged):
 
     def _prepare_clock(self, node: Node, command: Sequence[str]) -> Mapping[str, str]:
         """Make the clock of ``node`` if the run needs it; return the variables for ``command``."""
-        if not self._planned_faults("clock", ClockFault):
+        if not (faults := self._planned_faults("clock", ClockFault)):
             return {}
         file = node.directory.with_name(f"{node.name}.faketime")  # Out of reach of disk faults.
-        self._clocks[NodeId(node.name)] = clock = NodeClock(node.name, library_for(command), file)
+        wall_only = all(map(sets_only_wall_clock, faults))
+        clock = NodeClock(node.name, library_for(command), file, wall_only=wall_only)
+        self._clocks[NodeId(node.name)] = clock
         return clock.environment
 
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:

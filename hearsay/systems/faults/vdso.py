@@ -24,10 +24,10 @@ STUB: Final = bytes.fromhex(
     "f30800000fa3f8731156e85c0000005e4889064889560831c0c3b8e40000000f05c3574885f6740931ffb860"
     "0000000f05bf00000000e8300000005f4885ff741248890789d031d2b9e8030000f7f14889470831c0c357bf"
     "00000000e80a0000005f4885ff7403488907c34189f84883ec10bf010000004889e6b8e40000000f05415958"
-    "4d69c900ca9a3b4901c14c8b15970000004d39d17c23bf59415348488d3586000000b89e0000000f0585c074"
-    "dd83f8fc74d84c8b156f000000488b35700000004c89c84829f07d0231c04801c6480faf056b0000004899b9"
-    "40420f0048f7f94801f04803054f000000b921080000440fa3c1720f483b054d000000480f4c05450000004c"
-    "3b151e0000000f857affffff488d0d390000004a0304c131d2b900ca9a3b48f7f1c3cccc"
+    "4d69c900ca9a3b4901c14c8b159f0000004d39d17c23bf59415348488d358e000000b89e0000000f0585c074"
+    "dd83f8fc74d84c8b1577000000488b35780000004c89c84829f07d0231c04801c6480faf05730000004899b9"
+    "40420f0048f7f94801f048030557000000b921080000440fa3c173094803055d000000eb0f483b054c000000"
+    "480f4c05440000004c3b151d0000000f8571ffffff488d0d400000004a0304c131d2b900ca9a3b48f7f1c3cc"
 )
 """The machine code of ``vdso.s``."""
 ASK: Final = 0x48534159
@@ -49,7 +49,7 @@ class TimeLease(NamedTuple):
     """What the clocks show from ``since`` to ``until``, in nanoseconds of true monotonic time.
 
     At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
-    Monotonic clocks show at least ``floor``, plus their origin.
+    Monotonic clocks show at least ``floor``, plus their origin.  Wall clocks add ``wall``.
     """
 
     until: int
@@ -57,12 +57,13 @@ class TimeLease(NamedTuple):
     error: int
     ppm: int
     floor: int
+    wall: int
 
     def pack(self) -> bytes:
-        return struct.pack("<5q", *self)
+        return struct.pack("<6q", *self)
 
 
-NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0)
+NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0, 0)
 
 
 class Edit(NamedTuple):

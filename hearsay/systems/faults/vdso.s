@@ -110,10 +110,12 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
         add rax, [rip + error]
         mov ecx, WALL_CLOCKS
         bt ecx, r8d
-        jc 4f
-        cmp rax, [rip + floor]
+        jnc 4f
+        add rax, [rip + wall]
+        jmp 5f
+4:      cmp rax, [rip + floor]
         cmovl rax, [rip + floor]
-4:      cmp r10, [rip + until]          # Was the lease replaced while we read it?
+5:      cmp r10, [rip + until]          # Was the lease replaced while we read it?
         jne 1b
         lea rcx, [rip + origins]
         add rax, [rcx + 8 * r8]
@@ -128,4 +130,5 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
         .set error, until + 16
         .set ppm, until + 24
         .set floor, until + 32
-        .set origins, until + 40
+        .set wall, until + 40
+        .set origins, until + 48

@@ -164,8 +164,10 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
     assert catalogue.suffered() == STOCK.suffered()
-    assert catalogue.routine() == tuple(kind for kind in KINDS if kind != "damage")
-    assert catalogue.left_out(node_names(5)) == {}
+    assert catalogue.routine() == tuple(
+        kind for kind in KINDS if kind not in ("damage", "wall-clock")
+    )
+    assert list(catalogue.left_out(node_names(5)).values()) == [["wall-clock"]]
 
 
 def test_a_means_is_tried_once_and_only_for_faults_that_need_it(

@@ -133,6 +133,26 @@ async def test_static_program_and_its_forked_child_show_the_wrong_time(
         assert (await program.shown())[3] == (await program.shown())[3], "it stands still"
 
 
+async def test_wall_clock_alone_is_set_even_in_a_program_for_libfaketime(tmp_path: Path) -> None:
+    clock = NodeClock("n0", find_library(), tmp_path / "rc", wall_only=True)
+    async with running(clock, SHOWING) as program:
+        for hours in (2, -3):
+            await clock.impose(wrong := Skewed(hours * HOUR, wall_only=True))
+            assert await program.hours_ahead() == [hours, hours, hours, 0]
+            assert await clock.lift(wrong) == read_as(f"was off by {hours * 3_600_000:+,} ms")
+            assert await program.hours_ahead() == [0, 0, 0, 0]
+
+
+async def test_libfaketime_admits_that_it_sets_more_than_the_wall_clock(
+    preloading: NodeClock,
+) -> None:
+    await preloading.impose(wrong := Skewed(HOUR, wall_only=True))
+    async with running(preloading, SHOWING) as program:
+        assert (await program.hours_ahead())[0] == 1
+    shown = await preloading.lift(wrong)
+    assert shown.effect is None or "monotonic clocks, too" in shown.words
+
+
 async def test_wrong_time_outlasts_a_restart_and_reaches_through_wrappers(
     preloading: NodeClock, static: str
 ) -> None:
