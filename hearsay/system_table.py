@@ -47,6 +47,7 @@ class Entry:
 
 SYSTEMS: Final[Mapping[str, Entry]] = {
     "etcd": Entry(module="hearsay.systems.bundled.etcd"),
+    "etcd_lease": Entry(module="hearsay.systems.bundled.etcd_lease"),
     "etcd_lock": Entry(module="hearsay.systems.bundled.etcd_lock"),
     "galera": Entry(module="hearsay.systems.bundled.galera"),
     "maelstrom": Entry(module="hearsay.systems.bundled.maelstrom", has_one_workload=True),

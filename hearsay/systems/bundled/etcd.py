@@ -10,9 +10,12 @@ import json
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from copy import copy
 from http.client import HTTPException
+from itertools import chain
+from shutil import rmtree
 from socket import create_connection
-from typing import Any, Literal
+from typing import Any, Literal, Self
 
 from hearsay import (
     STEP_WORKLOADS,
@@ -36,9 +39,26 @@ from hearsay import (
     in_steps,
 )
 
+CONFLICT = Failed("changed meanwhile")
+TAKEN = Failed("somebody else has the lock")
+NO_LEASE = "0"
+
 
 def encode(value: object) -> str:
     return b64encode(json.dumps(value).encode()).decode()
+
+
+def decode(pair: dict[str, str]) -> tuple[int, Any]:
+    """Return the revision and the value of one of etcd's key-value pairs."""
+    return int(pair["mod_revision"]), json.loads(b64decode(pair["value"]))
+
+
+def keys_under(name: str) -> dict[str, str]:
+    return {"key": encode(f"{name}/"), "range_end": encode(f"{name}0")}  # "0" follows "/".
+
+
+def flatten(events: list[tuple[int, Any]]) -> tuple[Any, ...]:
+    return tuple(chain.from_iterable(events))
 
 
 class Gateway:
@@ -74,7 +94,7 @@ class Gateway:
     def receive(self, length: int) -> Any:
         answer = self.file.read(length)
         if length < 0:
-            self.close()
+            self.file.close()
         return json.loads(answer)
 
     def ask(self, method: str, question: object) -> Any:
@@ -85,42 +105,58 @@ class Gateway:
 
 
 class Client(Gateway):
+    """Runs each call as an optimistic transaction: it reads, then writes if nothing has changed."""
+
     def __init__(self, node: Node, reads: str = "linearizable", lease: int = 0) -> None:
         super().__init__(node)
-        self.local, self.seconds = reads == "serializable", lease
+        self.reads_locally = reads == "serializable"
+        self.lease_s = lease
         self.seen: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
         self.written: dict[str, Any] = {}
-        self.watches: dict[tuple[str, int], Gateway] = {}  # Streams by (log, next revision).
+        self.watches: dict[str, tuple[int, Gateway]] = {}  # Each log's next revision, and stream.
 
     def call(self, call: Call) -> Outcome:
-        self.seen, self.written, self.lease = {}, {}, "0"
-        outcome: Outcome = Ok()
+        self.seen, self.written = {}, {}
         match call:
             case Read(key=key):
                 return Ok((self.read(key),))
-            case Txn(micro=(Poll(key=log, start=start),)):
-                return Ok((self.watch(log, start or 1),))
             case Write(key=key, value=value):
                 self.written[key] = value
+                self.commit()
+                return Ok()
+            case Txn(micro=(Poll(key=log, start=start),)):
+                return Ok((self.watch(log, start or 1),))
             case Txn(micro=(Send(key=log), *_) as sends):
+                # Each event has a key of its own, so that a compaction does not discard it.
                 events = [send.element for send in sends if isinstance(send, Send)]
-                self.written = {f"{log}/{place}": event for place, event in enumerate(events)}
+                self.written = {f"{log}/{event}": event for event in events}
                 return Ok((self.commit(),) * len(events))
-            case Acquire(key=key, owner=owner) if self.read(key) is None:
-                self.written[key] = owner
-                if self.seconds:
-                    self.lease = self.ask("lease/grant", {"TTL": self.seconds})["ID"]
-                token = self.commit()
-                return Ok((token,)) if token else Failed("changed meanwhile")
-            case Release(key=key, owner=owner) if self.read(key) == owner:
-                self.written[key] = None
-            case Acquire() | Release():
-                return Failed("somebody else has the lock")
+            case Acquire(key=key, owner=owner):
+                return self.acquire(key, owner)
+            case Release(key=key, owner=owner):
+                return self.release(key, owner)
             case _:
                 outcome = in_steps(call, self.step)
-        if not self.written and len(self.seen) == 1:
-            return outcome  # A single read is atomic by itself.
-        return outcome if self.commit() else Failed("changed meanwhile")
+                if not self.written and len(self.seen) == 1:
+                    return outcome  # A single read is atomic by itself.
+                return outcome if self.commit() else CONFLICT
+
+    def acquire(self, key: str, owner: object) -> Outcome:
+        if self.read(key) is not None:
+            return TAKEN
+        self.written[key] = owner
+        token = self.commit(self.grant(self.lease_s) if self.lease_s else NO_LEASE)
+        return Ok((token,)) if token else CONFLICT
+
+    def release(self, key: str, owner: object) -> Outcome:
+        if self.read(key) != owner:
+            return TAKEN
+        self.written[key] = None
+        return Ok() if self.commit() else CONFLICT
+
+    def grant(self, seconds: int) -> str:
+        """Return the ID of a new lease; the keys that are written with it vanish when it ends."""
+        return str(self.ask("lease/grant", {"TTL": seconds})["ID"])
 
     def step(self, step: Step) -> object:
         value = self.written[step.key] if step.key in self.written else self.read(step.key)
@@ -131,60 +167,120 @@ class Client(Gateway):
 
     def read(self, key: str) -> Any:
         if key not in self.seen:
-            question = {"key": encode(key), "serializable": self.local}
-            held = self.ask("kv/range", question).get("kvs")
-            value = json.loads(b64decode(held[0]["value"])) if held else None
-            self.seen[key] = (value, int(held[0]["mod_revision"]) if held else 0)
+            question = {"key": encode(key), "serializable": self.reads_locally}
+            held = self.ask("kv/range", question).get("kvs")  # Empty fields are left out.
+            revision, value = decode(held[0]) if held else (0, None)
+            self.seen[key] = value, revision
         return self.seen[key][0]
 
-    def commit(self) -> int:
+    def commit(self, lease: str = NO_LEASE) -> int:
         """Commit the writes; return the new revision, or 0 if a key changed since we read it."""
-        seen = ((encode(key), revision) for key, (_, revision) in self.seen.items())
-        same = [{"key": key, "target": "MOD", "mod_revision": since} for key, since in seen]
-        new = ({"key": encode(key), "value": encode(self.written[key])} for key in self.written)
-        writes = [{"request_put": {**put, "lease": self.lease}} for put in new]
-        answer = self.ask("kv/txn", {"compare": same, "success": writes})
+        unchanged = [
+            {"key": encode(key), "target": "MOD", "mod_revision": revision}
+            for key, (_, revision) in self.seen.items()
+        ]
+        writes = [
+            {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
+            for key, value in self.written.items()
+        ]
+        answer = self.ask("kv/txn", {"compare": unchanged, "success": writes})
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
         """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""
-        keys = {"key": encode(f"{log}/0"), "range_end": encode(f"{log}/9")}
-        held = self.ask("kv/range", {**keys, "serializable": True}).get("kvs", ())
-        newest = max((int(each["mod_revision"]) for each in held), default=0)
-        stream, seen = self.watches.pop((log, start), None), list[Any]()
-        if stream is None:
+        # A stream never says that it has caught up, so first ask what this node has.
+        question = {**keys_under(log), "min_mod_revision": start, "serializable": True}
+        stored = sorted(map(decode, self.ask("kv/range", question).get("kvs", ())))
+        if not stored:
+            return ()
+
+        at, stream = self.watches.pop(log, (0, None))
+        if stream is None or at != start:
+            if stream:
+                stream.close()
             stream = Gateway(self.node)
-            stream.send("/v3/watch", {"create_request": {**keys, "start_revision": start}})
-        while start <= newest:
-            for event in json.loads(stream.file.readline())["result"].get("events", ()):
-                start = int(event["kv"]["mod_revision"]) + 1
-                seen += start - 1, json.loads(b64decode(event["kv"]["value"]))
-        self.watches[log, start] = stream
-        return tuple(seen)
+            request = {**keys_under(log), "start_revision": start}
+            stream.send("/v3/watch", {"create_request": request})
+
+        events: list[tuple[int, Any]] = []
+        while start <= stored[-1][0]:
+            result = json.loads(stream.file.readline())["result"]
+            if "compact_revision" in result:
+                stream.close()
+                # The history is gone, and etcd ends the watch.  Take the rest from the stored
+                # keys, as Kubernetes does.
+                return flatten([*events, *(event for event in stored if event[0] >= start)])
+            events += (decode(event["kv"]) for event in result.get("events", ()))
+            start = events[-1][0] + 1 if events else start
+        self.watches[log] = start, stream
+        return flatten(events)
+
+    def close(self) -> None:
+        for _, stream in self.watches.values():
+            stream.close()
+        super().close()
+
+
+def ask(node: Node, method: str, question: object) -> Any:
+    with closing(Gateway(node)) as gateway:
+        return gateway.ask(method, question)
+
+
+def ask_any(nodes: Sequence[Node], method: str, question: object) -> Any:
+    """Return the answer of the first node that obeys."""
+    for node in nodes[:-1]:
+        with suppress(OSError, HTTPException):
+            return ask(node, method, question)
+    return ask(nodes[-1], method, question)
+
+
+def peer_url(node: Node, name: str) -> str:
+    return f"http://{node.address_of(name, 'peer')}"
 
 
 class Etcd(System):
-    workloads: Sequence[str] = (*STEP_WORKLOADS, "lock", "watch", "kafka")
+    workloads: Sequence[Any] = (*STEP_WORKLOADS, "watch", "lock", "kafka")
     ports = ("client", "peer")
     target_files = ("data/member/wal/*.wal",)
-    log_alarms = ("panic:", "data corruption")
+    # A node that was just removed panics if it is asked for its status; it would exit anyway.
+    # https://github.com/etcd-io/etcd/issues/21966
+    log_alarms = ("panic: (?!failed to find local ID)", "data corruption")
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0
     fsync: bool = True
+    snapshot_count: int = 100_000
+    election_ms: int = 1000
+    pre_vote: bool = False
+
+    variants = {"snapshot_count": (10,), "election_ms": (200,), "pre_vote": (True,)}
+    cluster_sizes: Sequence[int] = (3, 1, 5)
+
+    rejoined = frozenset[str]()  # The nodes that have left the cluster, and were added again.
 
     @property
     def promises(self) -> str:
         return "linearizable" if self.reads == "linearizable" else "monotonic-reads"
 
+    def for_run(self, options: object) -> Self:
+        del options
+        run = copy(self)
+        run.rejoined = frozenset()
+        return run
+
     def command(self, node: Node) -> list[str]:
         client, peer = (f"http://{node.host}:{node.port(port)}" for port in self.ports)
-        members = {name: f"http://{node.address_of(name, 'peer')}" for name in node.members}
+        members = {name: peer_url(node, name) for name in node.members}
         return [
             find_program("etcd", package="etcd-server"),
             *("--name", node.name, "--data-dir", str(node.directory / "data")),
             *("--listen-client-urls", client, "--advertise-client-urls", client),
             *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", members[node.name]),
             *("--initial-cluster", ",".join(f"{name}={url}" for name, url in members.items())),
+            *("--initial-cluster-state", "existing" if node.name in self.rejoined else "new"),
+            *("--snapshot-count", str(self.snapshot_count)),
+            *("--election-timeout", str(self.election_ms)),
+            *("--heartbeat-interval", str(self.election_ms // 10)),
+            f"--pre-vote={self.pre_vote}",
             *([] if self.fsync else ["--unsafe-no-fsync"]),
         ]
 
@@ -192,13 +288,13 @@ class Etcd(System):
         return Client(node, self.reads, self.lease)
 
     def ready(self, node: Node) -> None:
-        Client(node).read("ready")  # Only a node with a leader can answer.
+        ask(node, "kv/range", {"key": encode("ready")})  # Only a node with a leader can answer.
 
     def setup(self, nodes: Sequence[Node]) -> None:
         """Create nothing; but so the list of members survives a power loss, even without fsync."""
 
     def status(self, node: Node) -> Status:
-        with closing(Client(node)) as client:
+        with closing(Gateway(node)) as client:
             state = client.ask("maintenance/status", {})
             # That answer has the term of the last applied entry; a new leader's own is higher.
             raft = client.receive(client.send("/debug/vars"))["raft.status"]
@@ -213,18 +309,55 @@ class Etcd(System):
         )
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
-        with closing(Client(node)) as client:
-            question = {"targetID": client.ask("maintenance/status", {})["header"]["member_id"]}
-        for other in nodes:
-            with suppress(OSError, HTTPException), closing(Client(other)) as client:
-                client.ask("maintenance/transfer-leadership", question)  # Only the leader obeys.
-                return
-        raise HTTPException("no node could hand over the leadership")
+        target = ask(node, "maintenance/status", {})["header"]["member_id"]
+        ask_any(nodes, "maintenance/transfer-leadership", {"targetID": target})  # Leaders obey.
+
+    def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
+        others = [other for other in nodes if other != node]
+        members = self.members(others)
+        if len(members) < len(nodes):  # `command` tells a node that joins of all the others.
+            raise RuntimeError("another node is out of the cluster")
+        ask_any(others, "cluster/member/remove", {"ID": members[peer_url(node, node.name)]})
+
+    def add_node(self, node: Node, nodes: Sequence[Node]) -> str | None:
+        others = [other for other in nodes if other != node]
+        if peer_url(node, node.name) in self.members(others):
+            return f"{node.name} is a member"
+
+        # A removed node exits when it learns of that.  It can only return as a new member.
+        with suppress(ConnectionRefusedError), closing(Gateway(node)):
+            raise RuntimeError(f"{node.name} has not exited yet")
+        rmtree(node.directory / "data", ignore_errors=True)
+        self.rejoined |= {node.name}
+        ask_any(others, "cluster/member/add", {"peerURLs": [peer_url(node, node.name)]})
+        return None
+
+    def members(self, nodes: Sequence[Node]) -> dict[str, str]:
+        """Return the ID of each member, by the URL at which its peers reach it."""
+        for node in nodes:
+            with suppress(OSError, HTTPException):
+                self.ready(node)  # Without this read, the node's list could be stale.
+                members = ask(node, "cluster/member/list", {})["members"]
+                return {member["peerURLs"][0]: member["ID"] for member in members}
+        raise RuntimeError("no node knows the members")
+
+    @fault
+    def compact(self, node: Node) -> str:
+        """The cluster discards the history of all keys."""
+        revision = ask(node, "maintenance/status", {})["header"]["revision"]
+        ask(node, "kv/compaction", {"revision": revision})
+        return f"compacted up to revision {revision}"
 
     @fault
     def defragment(self, node: Node) -> None:
         """The node rewrites its database file, and serves nobody meanwhile."""
-        Client(node).ask("maintenance/defragment", {})
+        ask(node, "maintenance/defragment", {})
+
+    @fault
+    def snapshot(self, node: Node) -> None:
+        """The node sends a backup of its database."""
+        with closing(Gateway(node)) as gateway:
+            gateway.file.read(gateway.send("/v3/maintenance/snapshot", {}))
 
 
 system = Etcd()

@@ -17,13 +17,15 @@ WORK_S = 0.05
 
 class Client(etcd.Client):
     def __init__(self, node: Node, seconds: int, is_fenced: bool) -> None:
-        super().__init__(node)
-        self.seconds, self.is_fenced = seconds, is_fenced
+        super().__init__(node, lease=seconds)
+        self.is_fenced = is_fenced
 
     def call(self, call: Call) -> Outcome:
         if isinstance(call, Read):
             return super().call(call)
-        lease = self.ask("lease/grant", {"TTL": self.seconds})["ID"]
+
+        # Nobody renews the lease: a client that stalls could not do that either.
+        lease = self.grant(self.lease_s)
         name = etcd.encode(f"lock of {call.key}")
         self.lock = self.ask("lock/lock", {"name": name, "lease": lease})["key"]
         outcome = super().call(call)
@@ -39,7 +41,10 @@ class Client(etcd.Client):
 
 
 class EtcdLock(etcd.Etcd):
-    workloads, default_workload = STEP_WORKLOADS, "set-full"
+    workloads = STEP_WORKLOADS
+    default_workload = "set-full"
+    cluster_sizes = (3,)
+
     lease: int = 2
     fenced: bool = False
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import CompareAndSet, Node, Ok, Read, Txn
+from hearsay import CompareAndSet, Node, Ok, Poll, Read, Txn
 from hearsay.systems.bundled.etcd import Client, encode
 
 SEVEN = {"kvs": [{"value": encode(7), "mod_revision": "2"}]}
@@ -67,6 +67,17 @@ def test_the_client_connects_again_after_an_answer_that_ends_with_the_connection
     with client_of([answer(SEVEN, has_length=False)], [answer({})]) as (client, _):
         assert client.call(Read("k")) == Ok((7,))
         assert client.call(Read("k")) == Ok((None,))
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: bool) -> None:
+    pairs = [{"value": encode(10 * at), "mod_revision": str(at)} for at in (3, 2)]
+    last = {"compact_revision": "3"} if is_compacted else {"events": [{"kv": pairs[0]}]}
+    lines = "".join(f"{json.dumps({'result': result})}\n" for result in ({"created": True}, last))
+    stream = b"HTTP/1.0 200 OK\r\n\r\n" + lines.encode()
+    with client_of([answer({"kvs": pairs})], [stream]) as (client, _):
+        shown = client.call(Txn("k", (Poll("k", 1),)))
+    assert shown == Ok(((2, 20, 3, 30) if is_compacted else (3, 30),))
 
 
 @pytest.mark.parametrize(
