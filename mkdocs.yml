@@ -50,10 +50,12 @@ nav:
   - Tutorial: tutorial.md
   - Testing your own system: your-own-system.md
   - Invariants of a replicated log: invariants.md
+  - Track record: track-record.md
   - Databases:
       - Overview: databases/index.md
       - databases/yours.md
       - databases/etcd.md
+      - databases/etcd_lease.md
       - databases/etcd_lock.md
       - databases/postgres.md
       - databases/postgres_failover.md

@@ -15,6 +15,7 @@ from pathlib import Path
 import nox
 
 from hearsay.operating_system import cores
+from hearsay.system_table import SYSTEMS
 
 nox.options.sessions = ["lint", "tests"]
 nox.options.default_venv_backend = "none"
@@ -53,8 +54,6 @@ PURE = (
 )
 NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
 """Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
-DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
-"""Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev", "libfaketime")
 """Debian packages that the tests need, for the small programs that suffer faults in them."""
 TYPED = ("hearsay", "benchmarks", "examples")
@@ -106,12 +105,15 @@ def browser(session: nox.Session) -> None:
 
 @nox.session
 def databases(session: nox.Session) -> None:
-    """Test the bundled databases and Maelstrom's challenges, and compare with known verdicts.
+    """Repeat the track record, and further trials of databases and Maelstrom's challenges.
 
-    Arguments are names of systems: only these are tested.
+    Arguments are names of systems, or rows of the track record: only these are tested.  Each server
+    is installed when it is first needed.
     """
-    _pip_install(session, "test")
-    _apt_install(session, *DATABASES)
+    extras = nox.project.load_toml("pyproject.toml")["project"]["optional-dependencies"]
+    databases = sorted({system.partition("_")[0] for system in SYSTEMS} & extras.keys())
+    _pip_install(session, "test", *(driver for name in databases for driver in extras[name]))
+    _apt_install(session, *TEST_PACKAGES)
     session.run(PYTHON, "-m", "tests.databases.run", *session.posargs)
 
 
@@ -127,12 +129,12 @@ def portable(session: nox.Session) -> None:
     session.run(PYTHON, "-m", "tests.portable")
 
 
-def _pip_install(session: nox.Session, group: str) -> None:
-    """Install a dependency group of pyproject.toml, at the versions in requirements.lock."""
+def _pip_install(session: nox.Session, group: str, *others: str) -> None:
+    """Install a dependency group of pyproject.toml and ``others``, as in requirements.lock."""
     wanted = nox.project.dependency_groups(nox.project.load_toml("pyproject.toml"), group)
     # Making bytecode of all modules would take most of the time, and few of them are ever imported.
     options = ("-q", "--disable-pip-version-check", "--no-compile", "-c", "requirements.lock")
-    session.run(PYTHON, "-m", "pip", "install", *options, *wanted, log=False)
+    session.run(PYTHON, "-m", "pip", "install", *options, *wanted, *others, log=False)
 
 
 def _apt_install(session: nox.Session, *packages: str) -> None:

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -13,12 +14,16 @@ from typing import Any
 from mkdocs.structure.files import File
 
 PAGES = Path(__file__).parents[1] / "databases"
+RECORD = Path(__file__).parents[2] / "tests" / "databases" / "track_record.toml"
 _SOURCE = re.compile(r"^\[The source of [^\]]+\]\((?P<path>[^)]+)\)$", re.MULTILINE)
 
 
 def report_of(history: Path) -> str:
     """Check a recorded history as a user would, and return its report."""
     command = [Path(sys.executable).with_name("hearsay"), "check", history.name, "--report"]
+    for finding in tomllib.loads(RECORD.read_text(encoding="utf-8"))["finding"]:
+        if finding.get("history") == history.name and "workload" in finding:
+            command += "--workload", finding["workload"]
     with TemporaryDirectory() as folder:
         shutil.copy(history, folder)
         subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # noqa: S603

@@ -16,7 +16,9 @@ from typing import Annotated, Final
 
 import typer
 
+from hearsay.files import replace_file
 from tests.databases import record
+from tests.databases.page import PAGE, page_of
 from tests.databases.record import Hunted, Search, Tries
 from tests.databases.servers import environment_for
 from tests.databases.trial import (
@@ -35,7 +37,7 @@ from tests.processes import ROOT
 LOG: Final = STORES / "log.txt"
 
 Names = Annotated[list[str] | None, typer.Argument(help="Rows or systems; by default, all.")]
-Write = Annotated[bool, typer.Option(help="Put the figures into track_record.toml.")]
+Write = Annotated[bool, typer.Option(help="Put the figures into track_record.toml and its page.")]
 
 app = typer.Typer(add_completion=False, help=f"Measure the track record; {LOG} gets each result.")
 
@@ -110,6 +112,12 @@ def hunts(
             _note(hunt.key, Hunted(minutes=spent, verdicts=verdicts), write=write)
 
 
+@app.command()
+def page() -> None:
+    """Bring docs/track-record.md up to date."""
+    replace_file(PAGE, page_of(record.read()).encode())
+
+
 @contextmanager
 def _campaign(
     server: str, settings: str, seconds: int
@@ -147,6 +155,7 @@ def _note(key: int | str, figures: Tries | Search | Hunted, *, write: bool) -> N
     _log(f"{key}: {figures}")
     if write:
         record.write(key, figures)
+        page()
 
 
 def _log(text: str) -> None:

@@ -20,6 +20,7 @@ _DIVIDER: Final = "writes everything below this line.\n"
 
 MISS_CHANCE: Final = 0.01
 """The chance that we accept for a finding to stay hidden in all its tries."""
+TRIES_MAX: Final = 40
 
 
 class _Entry(Struct, frozen=True, forbid_unknown_fields=True):
@@ -48,6 +49,7 @@ class Finding(_Entry, frozen=True, kw_only=True):
         control_server: The control's server, if it is another one.
         campaign: The system and its settings, for a campaign without a file; "" to try none.
         history: A file in ``docs/databases/histories`` that shows it.
+        workload: The ``--workload`` that checks that file, unless it is a stock one.
     """
 
     row: int
@@ -61,6 +63,7 @@ class Finding(_Entry, frozen=True, kw_only=True):
     control_server: str = ""
     campaign: str = ""
     history: str = ""
+    workload: str = ""
 
 
 class Hunt(_Entry, frozen=True, kw_only=True):
@@ -99,10 +102,10 @@ class Tries(_Entry, frozen=True, kw_only=True):
         """Return the number of tries that all miss with at most ``MISS_CHANCE``.
 
         A few runs say little about a rate, so every rate counts as far as it fits them (Laplace's
-        rule of succession).  Three of three then need five tries, and two of three need ten.
+        rule of succession).  Three of three then need five tries, and two of three need eleven.
         """
         misses, chance, tries = self.runs - len(self.seconds), 1.0, 0
-        while chance > MISS_CHANCE:
+        while chance > MISS_CHANCE and tries < TRIES_MAX:
             chance *= (misses + tries + 1) / (self.runs + tries + 2)
             tries += 1
         return tries
@@ -151,7 +154,7 @@ class Record(_Entry, frozen=True, kw_only=True):
 
 def system_of(arguments: str) -> str:
     words = shlex.split(arguments)
-    return words[words.index("--system") + 1]
+    return Path(words[words.index("--system") + 1]).stem
 
 
 def read(path: Path = FILE) -> Record:

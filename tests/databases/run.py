@@ -54,6 +54,8 @@ TRIALS: Final = (
     Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
+    Trial("--system etcd --workload watch --faults compact,defragment,snapshot,partition"),
+    Trial("--system etcd --faults membership,replace --set snapshot_count=10 --time 40"),
     Trial("--system etcd --faults damage --time 30"),
     Trial("--system etcd --faults transfer-storm,kill --time 40"),
     Trial(f"{_ETCD_ON_HOSTS} --faults partition,slow,reset,latency,throttle,refuse,half-open"),
@@ -62,16 +64,12 @@ TRIALS: Final = (
     ),
     Trial(f"{_UDP},lossy,refuse,throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
-    Trial(f"--system etcd {_POWER}"),
-    Trial(f"--system etcd {_POWER} --set fsync=off", "lost-element"),
     Trial(f"--system postgres {_POWER}"),
     # After a second power loss, it would not even start.
     Trial(f"--system postgres {_POWER} --time 10 --set fsync=off", "lost-element"),
     Trial(f"--system postgres {_POWER} --set synchronous_commit=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
-    Trial("--system etcd_lock --workload set-full --faults pause --time 20", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
-    Trial("--system etcd_lock --workload set-full --faults pause --time 20 --set fenced=yes"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
     Trial(
         "--system postgres --nodes 1 --workload set-full --condition linearizable"
@@ -150,13 +148,18 @@ TRIALS: Final = (
 )
 
 
-def main(names: list[str]) -> bool:
-    """Run the trials that ``names`` choose, and return whether all came out as expected."""
+def trials(names: list[str]) -> list[Trial]:
+    """Return the trials of these systems or rows, or all if there are no names."""
     known = record.read()
     chosen = [trial for trial in TRIALS if not names or trial.system in names]
     for finding in known.findings(names):
         chosen += trial_of(finding, known.measured.tries.get(finding.row)), control_of(finding)
-    if not chosen:
+    return chosen
+
+
+def main(names: list[str]) -> bool:
+    """Run the trials that ``names`` choose, and return whether all came out as expected."""
+    if not (chosen := trials(names)):
         print(f"no trial has the system or row {' or '.join(names)}")
         return False
     with ThreadPoolExecutor(AT_ONCE) as pool:

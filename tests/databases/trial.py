@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import re
 import shlex
@@ -69,7 +70,7 @@ class Result:
     Attributes:
         is_miss: True if it was judged, but did not show the violation.  Only then is another try
             fair: after an error, it would hide the error.
-        seconds: The time of the run at which the violation showed, or 0.
+        seconds: The time of the run at which the violation showed; 0 if that is unknown.
         said: Its output, which names its seed and its directory.
     """
 
@@ -108,7 +109,7 @@ def attempt(trial: Trial, *, keep: bool = False) -> Result:
 def new_store(name: str) -> Path:
     STORES.mkdir(exist_ok=True)
     # Users' store paths can exceed the length limit of a Unix socket path, so this one does too.
-    store = Path(tempfile.mkdtemp(prefix=f"{Path(name).stem}-".ljust(70, "x"), dir=STORES))
+    store = Path(tempfile.mkdtemp(prefix=f"{name}-".ljust(70, "x"), dir=STORES))
     store.chmod(0o755)  # If we are root, other users run the databases.
     return store
 
@@ -126,5 +127,5 @@ def first_shown(found: str, store: Path) -> int | None:
             every = [one for each in verdict["checkers"] for one in each.get("anomalies", ())]
             matching = [one for one in every if re.search(found, json.dumps(one))] or every
             known = [at for one in matching if (at := one.get("until") or one.get("at"))]
-            times.append(round(min(known, default=0) / 1e9))
+            times.append(math.ceil(min(known, default=0) / 1e9))
     return min(times, default=None)

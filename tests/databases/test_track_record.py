@@ -1,0 +1,91 @@
+"""The track record's file, its page and the nightly workflow agree, and its runner is strict."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.databases import record, run
+from tests.databases.page import PAGE, page_of
+from tests.databases.record import Hunted, Tries
+from tests.databases.servers import Unavailable
+from tests.databases.trial import Result, Trial, first_shown
+from tests.golden_files import GoldenFiles
+from tests.tidy.source_tree import ROOT
+
+RECORD = record.read()
+GOOD = Result(is_expected=True, is_miss=False, seconds=1, said="")
+MISS = Result(is_expected=False, is_miss=True, seconds=0, said="")
+ERROR = Result(is_expected=False, is_miss=False, seconds=0, said="")
+
+
+def test_the_page_is_current(golden: GoldenFiles) -> None:
+    golden.check(PAGE, page_of(RECORD))
+
+
+def test_each_finding_has_its_own_row_and_what_it_names_exists() -> None:
+    assert len({finding.row for finding in RECORD.finding}) == len(RECORD.finding)
+    for finding in RECORD.finding:
+        assert (finding.control_server or finding.server) in RECORD.servers
+        assert (PAGE.parent / "databases" / "histories" / finding.history).exists()
+        assert not re.search(finding.found, ""), "it would match every verdict"
+
+
+def test_the_nightly_workflow_runs_every_system() -> None:
+    workflow = (ROOT / ".github" / "workflows" / "nightly.yml").read_text(encoding="utf-8")
+    listed = re.findall(r"\w+", workflow.partition("systems:")[2].partition("steps:")[0])
+    assert {trial.system for trial in run.trials([])} == set(listed)
+
+
+def test_figures_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
+    file = shutil.copy(record.FILE, tmp_path / "record.toml")
+    hunted, tries = Hunted(minutes=2, verdicts={"valid": 9}), Tries(runs=2, seconds=(7,), valid=2)
+    record.write(99, Tries(runs=1, seconds=(), valid=0), file)
+    record.write('a "hunt"', hunted, file)
+    record.write(99, tries, file)
+    measured = record.read(file).measured
+    assert measured.tries == {**RECORD.measured.tries, 99: tries}
+    assert measured.hunted['a "hunt"'] == hunted
+    assert set(record.FILE.read_text().splitlines()) < set(file.read_text().splitlines())
+
+
+@pytest.mark.parametrize(("found", "runs", "needed"), [(3, 3, 5), (2, 3, 11), (30, 30, 2)])
+def test_a_lower_or_less_certain_rate_gets_more_tries(found: int, runs: int, needed: int) -> None:
+    assert Tries(runs=runs, seconds=(1,) * found, valid=runs).needed == needed
+
+
+def test_a_finding_that_never_showed_gets_a_limited_number_of_tries() -> None:
+    assert Tries(runs=3, seconds=(), valid=3).needed == record.TRIES_MAX
+
+
+@pytest.mark.parametrize(
+    ("results", "passes"),
+    [([MISS, GOOD], True), ([MISS, MISS, GOOD], False), ([ERROR, GOOD], False), ([], False)],
+)
+def test_only_a_miss_gets_another_try(
+    monkeypatch: pytest.MonkeyPatch, results: list[Result], *, passes: bool
+) -> None:
+    def attempt(_: Trial) -> Result:
+        if not results:
+            raise Unavailable("no such package")
+        return results.pop(0)
+
+    monkeypatch.setattr(run, "attempt", attempt)
+    assert run.passes(Trial("--system etcd", "lost", tries=2)) is passes
+
+
+def test_only_a_matching_violation_counts(tmp_path: Path) -> None:
+    anomalies = [{"kind": "stale", "at": 2e9}, {"kind": "lost", "at": 5e9}]
+    for verdict, checker in (("invalid", {"anomalies": anomalies}), ("valid", {"note": "torn"})):
+        (directory := tmp_path / "set" / verdict).mkdir(parents=True)
+        text = json.dumps({"verdict": verdict, "checkers": [checker]})
+        (directory / "verdict.json").write_text(text)
+    assert [first_shown(found, tmp_path) for found in ("lost", "lost|stale", "torn")] == [
+        5,
+        2,
+        None,
+    ]
