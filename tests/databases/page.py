@@ -88,9 +88,13 @@ def _notes(heading: str, record: Record, notes: tuple[Note, ...]) -> Iterator[st
 
 
 def _origin(server: Server) -> str:
-    where = "conda-forge" if server.conda else "PyPI" if server.pypi else "Debian 12"
-    packages = " ".join(server.debian) or server.conda or server.pypi
-    return f"{server.name} (`{packages}` from {where})"
+    sources = {
+        "Debian 12": " ".join(server.debian),
+        "conda-forge": server.conda,
+        "PyPI": server.pypi,
+    }
+    packages = (f"`{names}` from {source}" for source, names in sources.items() if names)
+    return f"{server.name} ({', '.join(packages)})"
 
 
 def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:

@@ -169,14 +169,13 @@ def main(names: list[str]) -> bool:
 
 def passes(trial: Trial) -> bool:
     """Run ``trial``, print how it ended, and return whether its verdict was the expected one."""
-    for number in range(1, trial.tries + 1):  # noqa: B007  The last number is printed.
-        try:
-            result = attempt(trial)
-        except Unavailable as error:
-            print(f"UNRUN hearsay run {trial.arguments}\n      {error}", flush=True)
-            return False
-        if not result.is_miss:
-            break
+    number = 1
+    try:
+        while (result := attempt(trial)).is_miss and number < trial.tries:
+            number += 1
+    except Unavailable as error:
+        print(f"UNRUN hearsay run {trial.arguments}\n      {error}", flush=True)
+        return False
     said = f"hearsay run {trial.arguments}\n      run {number}: {result.headline}\n"
     if result.is_expected:
         print(f"ok    {said}", end="", flush=True)

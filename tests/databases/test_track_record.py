@@ -42,7 +42,7 @@ def test_the_nightly_workflow_runs_every_system() -> None:
 
 
 def test_figures_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
-    file = shutil.copy(record.FILE, tmp_path / "record.toml")
+    shutil.copy(record.FILE, file := tmp_path / "record.toml")
     hunted, tries = Hunted(minutes=2, verdicts={"valid": 9}), Tries(runs=2, seconds=(7,), valid=2)
     record.write(99, Tries(runs=1, seconds=(), valid=0), file)
     record.write('a "hunt"', hunted, file)

@@ -75,6 +75,8 @@ def file_of(name: str) -> Path:
 
 def _values(kind: ast.expr, default: ast.expr) -> tuple[str, ...]:
     """Return an option's default, followed by the other values if its type is a ``Literal``."""
+    if isinstance(default, ast.Call):  # option(default, "its meaning")
+        default = default.args[0]
     first = str(ast.literal_eval(default))
     if not isinstance(kind, ast.Subscript):
         return (first,)

@@ -26,7 +26,7 @@ class Grant(Call):
 
 @dataclass(frozen=True)
 class ListLeases(Call):
-    """Answered with the term of the leader, and the leases that are alive."""
+    """Answered with the term of the leader, followed by the leases that are alive."""
 
 
 def listings(history: History) -> Iterator[tuple[Op, int, list[int], dict[int, Op]]]:
@@ -36,7 +36,7 @@ def listings(history: History) -> Iterator[tuple[Op, int, list[int], dict[int, O
     for op, outcome in answered:
         if isinstance(op.call, ListLeases):
             answer: Any = outcome.values[0]
-            term, alive = answer
+            term, *alive = answer
             ended = grants.keys() - alive
             yield op, term, alive, {n: grants[n] for n in ended if grants[n].completed < op.invoked}
 
@@ -96,7 +96,7 @@ class Client(etcd.Client):
             return Ok()
         answer = self.ask("kv/range", etcd.keys_under("lease"))
         alive = sorted(etcd.decode(pair)[1] for pair in answer.get("kvs", ()))
-        return Ok(((int(answer["header"]["raft_term"]), alive),))
+        return Ok(((int(answer["header"]["raft_term"]), *alive),))
 
 
 class EtcdLease(etcd.Etcd):

@@ -15,7 +15,7 @@ def grant(at: float, lease: int) -> dict[str, Any]:
 
 
 def listing(at: float, *alive: int, term: int = 1) -> dict[str, Any]:
-    return {"f": "list-leases", "result": (term, alive), "start": at, "end": at + 0.01}
+    return {"f": "list-leases", "result": (term, *alive), "start": at, "end": at + 0.01}
 
 
 @pytest.mark.parametrize(
