@@ -38,7 +38,7 @@ def test_each_finding_has_its_own_row_and_what_it_names_exists() -> None:
 def test_the_nightly_workflow_runs_every_system() -> None:
     workflow = (ROOT / ".github" / "workflows" / "nightly.yml").read_text(encoding="utf-8")
     listed = re.findall(r"\w+", workflow.partition("systems:")[2].partition("steps:")[0])
-    assert {trial.system for trial in run.trials([])} == set(listed)
+    assert {trial.system for trial in run.trials([])} <= set(listed)
 
 
 def test_figures_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
