@@ -132,7 +132,7 @@ class ZooKeeper(System):
     log_events = ("LEADING", "FOLLOWING", "Getting a", "Truncating", "NEWLEADER", "Snapshotting")
     log_alarms = ("Digests are not matching",)
     variants = {"snap_count": (10, 200)}
-    cluster_sizes = (3, 5)
+    cluster_sizes = (5,)
     reads: Literal["after-write", "after-sync", "local"] = "after-write"
     snap_count: int = 100_000
     fsync: bool = True

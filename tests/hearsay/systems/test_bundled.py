@@ -94,3 +94,14 @@ def test_a_program_is_found_where_debian_puts_it(
     monkeypatch.setattr(programs, "_PLACES", (f"{tmp_path.relative_to('/')}/*/bin",))
     newest = tmp_path / "15" / "bin" / "postgres"
     assert programs.find_program("postgres", package="postgresql") == str(newest)
+
+
+@pytest.mark.parametrize(("members", "is_member"), [("server.1=a", True), ("server.11=a", False)])
+def test_a_zookeeper_node_knows_whether_it_was_removed(
+    members: str, tmp_path: Path, *, is_member: bool
+) -> None:
+    zookeeper = pytest.importorskip("hearsay.systems.bundled.zookeeper")
+    (tmp_path / "zoo.cfg").write_text(f"tickTime=200\ndynamicConfigFile={tmp_path}/members\n")
+    (tmp_path / "members").write_text(members)
+    restarted = Node(name="n0", ports={}, directory=tmp_path, starts=1)
+    assert zookeeper.knows_itself(restarted) is is_member
