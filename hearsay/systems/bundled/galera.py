@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from hearsay import Node, fault, find_program
+from hearsay import STEP_WORKLOADS, Node, fault, find_program
 from hearsay.systems.bundled import mariadb
 from hearsay.systems.bundled.mariadb import ask
 
@@ -45,6 +45,9 @@ class Galera(mariadb.MariaDB):
     ports = {"group": 4567, "client": 3306}
     refusals = (*mariadb.MariaDB.refusals, 1047)  # The node is not in the primary component.
     log_alarms = (*mariadb.MariaDB.log_alarms, "Inconsistency detected")
+    workloads = tuple(dict.fromkeys(("mini", "set-full", "append", *STEP_WORKLOADS)))
+    # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
+    default_options = {"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}}
     default_nodes = 3
     cluster_sizes = (3, 5)
     variants = {"gcache": ("128K",), "appliers": (4,)}
