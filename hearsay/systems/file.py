@@ -256,7 +256,7 @@ def _require_complete(system: System) -> None:
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
     tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
-    for attribute in (*tuples, "log_events", "target_files", "cluster_sizes"):
+    for attribute in (*tuples, "log_events", "restarts_after", "target_files", "cluster_sizes"):
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
@@ -300,7 +300,7 @@ def _require_complete(system: System) -> None:
                 f"--system: {name}.{attribute} is {globs!r}, not a tuple of globs such as"
                 ' "data/*.log", relative to the node\'s directory'
             )
-    for attribute in ("log_alarms", "log_events"):
+    for attribute in ("log_alarms", "log_events", "restarts_after"):
         for pattern in getattr(system, attribute):
             try:
                 re.compile(pattern)

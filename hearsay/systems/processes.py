@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import os
 import random
+import re
 import shutil
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -74,9 +75,16 @@ LONE_START_MAX_S: Final = 5.0
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
+STRANDED_MAX_S: Final = 6.0
+"""The seconds for which no node of a healed cluster may be ready before it is bootstrapped anew."""
+
 
 class SystemRunner(Linked, Machines, Operator):
     """A running ``System``, with the means to inject faults into its nodes and links."""
+
+    _bootstrap: asyncio.Task[None] | None = None
+    _is_stranded: Callable[[], bool] | None = None
+    _was_rescued = False
 
     def __init__(
         self,
@@ -162,7 +170,6 @@ class SystemRunner(Linked, Machines, Operator):
         self._crashes = {}
         self._disks = {}
         self._starting: dict[NodeId, asyncio.Task[None]] = {}
-        self._bootstrap: asyncio.Task[None] | None = None
         self._serving: set[str] = set()
         self._bypasses = Bypasses(
             self._first_processes if isinstance(self._network, Proxies) else dict
@@ -522,10 +529,26 @@ class SystemRunner(Linked, Machines, Operator):
     async def unreachable(self) -> str | None:
         try:
             system = self.guarded.system
+            if overrides(system, "bootstrap") and not self._was_rescued:
+                await self._rescue()
             knows = overrides(system, "disconnected")
             return await self._obstacle(system.disconnected if knows else system.unsettled)
         except UserCodeFailed as error:
             return str(error)
+
+    async def _rescue(self) -> None:
+        """Restart a healed cluster in which no node gets ready, so that it is bootstrapped.
+
+        It may need that although some node ran all the time: one that was only waiting to join.
+        """
+        if None in await asyncio.gather(*map(self._unready, self.nodes)):
+            self._is_stranded = None
+        elif self._is_stranded is None:
+            self._is_stranded = deadline_after(STRANDED_MAX_S)
+        elif self._is_stranded():
+            self._was_rescued = True
+            await self.kill_at_once(self.nodes)
+            await self.start(*self.nodes)
 
     async def _obstacle(self, question: Callable[..., object]) -> str | None:
         """Return why a node is not ready, or else the answer to the system's ``question``.
@@ -553,7 +576,8 @@ class SystemRunner(Linked, Machines, Operator):
             if problem is None:
                 if down := ", ".join(sorted(self._absent)):
                     return True, f"left down with damaged files: {down}", ()
-                return True, await self.guarded.summary(self._direct), ()
+                how = ", after a restart of all nodes and a bootstrap" * self._was_rescued
+                return True, await self.guarded.summary(self._direct) + how, ()
             if over() or self.guarded.wrong is not None:
                 if untold is not None:  # The user's code failed, so the system is not to blame.
                     self.guarded.blame(untold)
@@ -729,9 +753,11 @@ class SystemRunner(Linked, Machines, Operator):
             return
         if self._had_disk_error(death.name):
             return
+        node, farewell = NodeId(death.name), "\n".join(death.last_log_lines)
+        is_meant = any(re.search(it, farewell) for it in self.guarded.system.restarts_after)
         if self.on_death is None:
             self._early_death = self._early_death or death
-        elif not self._is_damaged(node := NodeId(death.name)):
+        elif not (is_meant or self._is_damaged(node)):
             self.on_death(node, death.cause, death.last_log_lines)
-        elif self._recovers_from(death):
+        elif is_meant or self._recovers_from(death):
             self._starting[node] = asyncio.create_task(self._start(node))

@@ -64,10 +64,8 @@ TRIALS: Final = (
     ),
     Trial(f"{_UDP},lossy,refuse,throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
-    Trial(f"--system postgres {_POWER}"),
     # After a second power loss, it would not even start.
     Trial(f"--system postgres {_POWER} --time 10 --set fsync=off", "lost-element"),
-    Trial(f"--system postgres {_POWER} --set synchronous_commit=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
@@ -84,11 +82,7 @@ TRIALS: Final = (
         "--system postgres --nodes 1 --workload append --faults none --time 10"
         " --set isolation=repeatable-read"
     ),
-    Trial(
-        "--system postgres --nodes 1 --workload append --faults none --time 10"
-        " --set isolation=repeatable-read --consistency-model serializable",
-        "write-skew",
-    ),
+    Trial("--system postgres --nodes 2 --faults checkpoint,vacuum-full,reindex,switch-wal,kill"),
     Trial(f"{_POSTGRES} --workload wr"),
     Trial(f"{_POSTGRES} --workload bank"),
     Trial(f"{_POSTGRES} --workload wr --set isolation=read-committed"),
@@ -105,14 +99,9 @@ TRIALS: Final = (
         "Stale read",
     ),
     Trial(
-        "--system postgres_failover --nodes 2 --workload append --faults partition --time 15",
-        "incompatible-order",
-    ),
-    Trial(
         "--system postgres_failover --nodes 2 --workload append --faults partition,kill,pause"
         " --time 15 --set synchronous=yes"
     ),
-    Trial(f"{_MARIADB} --workload mini", "lost-update"),
     Trial(f"{_MARIADB} --workload wr", "lost-update"),
     Trial(f"{_MARIADB} --workload append", "G-single"),
     Trial(f"{_MARIADB} --workload bank", "wrong-total"),

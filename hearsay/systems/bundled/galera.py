@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from hearsay import STEP_WORKLOADS, Node, fault, find_program
+from hearsay import Node, fault, find_program
 from hearsay.systems.bundled import mariadb
 from hearsay.systems.bundled.mariadb import ask
 
@@ -45,7 +45,7 @@ class Galera(mariadb.MariaDB):
     ports = {"group": 4567, "client": 3306}
     refusals = (*mariadb.MariaDB.refusals, 1047)  # The node is not in the primary component.
     log_alarms = (*mariadb.MariaDB.log_alarms, "Inconsistency detected")
-    workloads = tuple(dict.fromkeys(("mini", "set-full", "append", *STEP_WORKLOADS)))
+    restarts_after = (r"mariadbd: Terminated\.", "SST failed")  # A joiner has lost its donor.
     # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
     default_options = {"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}}
     default_nodes = 3
@@ -131,9 +131,12 @@ class Galera(mariadb.MariaDB):
         )
 
     def ready(self, node: Node) -> bool:
-        return wsrep_status(node, "local_state_comment") == "Synced"
+        return wsrep_status(node, "ready") == "ON"
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
+        for node in nodes:
+            if (state := wsrep_status(node, "local_state_comment")) != "Synced":
+                return f"{node.name} is in the state {state}"
         commits = {node.name: wsrep_status(node, "last_committed") for node in nodes}
         if len(set(commits.values())) > 1:
             return f"the last commits of the nodes are {commits}"

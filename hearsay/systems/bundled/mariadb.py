@@ -103,9 +103,8 @@ class MariaDB(System):
     log_alarms: Sequence[str] = ("Assertion .* failed", r"\[ERROR\] .* got signal")
     # Write conflicts, lock time-outs and deadlocks: none of these transactions commits.
     refusals: Sequence[int] = (1020, 1205, 1213)
-    workloads: Sequence[str] = tuple(dict.fromkeys(("mini", "append", "wr", *STEP_WORKLOADS)))
     default_nodes = 1
-    variants: Mapping[str, Sequence[object]] = {"isolation": ("serializable", "read-committed")}
+    variants: Mapping[str, Sequence[object]] = {"isolation": ("serializable",)}
 
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
     snapshot_isolation: bool = False  # innodb_snapshot_isolation; on by default from 11.6.2.
@@ -114,6 +113,12 @@ class MariaDB(System):
     @property
     def promises(self) -> str:
         return PROMISES[self.isolation]
+
+    @property
+    def workloads(self) -> list[str]:  # type: ignore[override]
+        names = dict.fromkeys(("mini", "set-full", "append", "wr", *STEP_WORKLOADS))
+        # This one demands serializability, whatever is promised.
+        return [name for name in names if name != "insert" or self.promises == "serializable"]
 
     def command(self, node: Node) -> list[str]:
         if len(node.members) > 1:

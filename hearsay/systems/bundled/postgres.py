@@ -108,10 +108,9 @@ class Postgres(System):
     target_files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
-    workloads = tuple(dict.fromkeys(("append", "set-full", "wr", *STEP_WORKLOADS)))
     default_nodes = 1
     cluster_sizes: Sequence[int] = (1, 2)
-    variants = {"isolation": ("repeatable-read", "read-committed"), "wal": ("2MB",)}
+    variants = {"isolation": ("repeatable-read",), "wal": ("2MB",)}
 
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
@@ -124,6 +123,12 @@ class Postgres(System):
         if self.reads == "replica" and self.isolation != "read-committed":
             return "snapshot-isolation"
         return PROMISES[self.isolation]
+
+    @property
+    def workloads(self) -> list[str]:  # type: ignore[override]
+        names = dict.fromkeys(("append", "set-full", "wr", *STEP_WORKLOADS))
+        # This one demands serializability, whatever is promised.
+        return [name for name in names if name != "insert" or self.promises == "serializable"]
 
     def primary_of(self, node: Node) -> str:
         """Return the address of the primary."""

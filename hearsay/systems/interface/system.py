@@ -114,6 +114,8 @@ class System(abc.ABC):
         log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
         log_events: Regular expressions for the lines of a node's log at which ``--at-events``
             strikes; by default those about elections, snapshots, recovery and the like.
+        restarts_after: Regular expressions.  If a node exits with a match in the last ten lines of
+            its log, it has done so by design: Hearsay starts it again, as a service manager would.
         refusals: Client errors that mean that a call certainly took no effect and never will, such
             as a rolled-back transaction. Each is an exception class or an error code: "40001"
             (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
@@ -184,6 +186,7 @@ class System(abc.ABC):
     user: str | None = None
     log_alarms: Sequence[str] = ()
     log_events: Sequence[str] = ()
+    restarts_after: Sequence[str] = ()
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ("**/*",)
     target_files: Sequence[str] = ()
@@ -285,6 +288,9 @@ class System(abc.ABC):
         Override this if your cluster cannot form again by itself: compare the files of the nodes,
         say, and mark the one that ``command`` shall start as the founder.  No node runs meanwhile,
         and what this method writes is durable.  It is not called before the first start of a run.
+
+        If no node gets ready within 6 s after all faults are healed, Hearsay kills them all and
+        bootstraps them, once; the verdict's summary says so.
         """
         del nodes
         return None

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
+import signal
 import sys
 import threading
 from collections.abc import Sequence
@@ -181,3 +183,47 @@ async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_p
         await system.kill(second)
         await asyncio.gather(system.start(first), system.start(second))
         assert (own.asked[0], sorted(own.asked[1:])) == ("bootstrap of 2", ["n0", "n1"])
+
+
+@pytest.mark.parametrize("is_stranded", [False, True])
+async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
+) -> None:
+    monkeypatch.setattr(processes, "STRANDED_MAX_S", 0)
+    unready: set[str] = set()
+
+    class Stranded(Bootstrapped):
+        def ready(self, node: Node) -> bool:
+            return node.name not in unready
+
+    own = Stranded()
+    async with SystemRunner(own, 2, tmp_path, random.Random(1)) as system:
+        unready |= {"n0", "n1"} if is_stranded else {"n0"}
+        for _ in range(4):
+            assert await system.unreachable()
+        assert own.asked.count("bootstrap of 2") == is_stranded
+        unready.clear()
+        _, summary, _ = await system.settle(0)
+        assert ("bootstrap" in summary) == is_stranded
+
+
+@pytest.mark.parametrize(("farewell", "outcome"), [("lost my donor", "restart"), ("oops", "crash")])
+async def test_only_an_exit_by_design_is_followed_by_a_restart(
+    tmp_path: Path, farewell: str, outcome: str
+) -> None:
+    outcomes = asyncio.Queue[str]()
+    loop = asyncio.get_running_loop()
+    exits = f"import signal, sys; signal.signal(signal.SIGUSR1, lambda *_: sys.exit({farewell!r}))"
+
+    class Exiting(Together):
+        restarts_after = ("lost .* donor",)
+
+        def command(self, node: Node) -> list[str]:
+            if node.starts:
+                loop.call_soon_threadsafe(outcomes.put_nowait, "restart")
+            return [sys.executable, "-Sc", exits + WAITS_FOR_ALL, str(node.port())]
+
+    async with SystemRunner(Exiting(), 1, tmp_path, random.Random(1)) as system:
+        system.on_death = lambda *_: outcomes.put_nowait("crash")
+        os.kill(system._first_processes()["n0"], signal.SIGUSR1)
+        assert await asyncio.wait_for(outcomes.get(), 60) == outcome
