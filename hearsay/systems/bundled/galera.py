@@ -9,7 +9,9 @@ which they have recommended, --faults outage loses acknowledged commits.
 
 import re
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import NamedTuple
 
 from hearsay import Node, fault, find_program
 from hearsay.systems.bundled import mariadb
@@ -31,12 +33,24 @@ TIMING = (
 )
 
 
+class Position(NamedTuple):
+    cluster: str
+    number: int
+
+
+NOWHERE = Position("00000000-0000-0000-0000-000000000000", -1)
+
+
 def wsrep_status(node: Node, name: str) -> str:
     return str(ask(node, f"show status like 'wsrep_{name}'")[0][1])
 
 
 def saved_state(node: Node) -> Path:
     return node.directory / "data" / "grastate.dat"
+
+
+def is_half_copied(node: Node) -> bool:
+    return saved_state(node).with_name("sst_in_progress").exists()
 
 
 class Galera(mariadb.MariaDB):
@@ -71,8 +85,8 @@ class Galera(mariadb.MariaDB):
             node.run("mkdir", state.parent)  # The others get their data from a donor.
         if not state.exists():
             return server
-        if position := self.recover(node):
-            server.append(f"--wsrep-start-position={position[0]}:{position[1]}")
+        last = self.position(node)
+        server.append(f"--wsrep-start-position={last.cluster}:{last.number}")
         if "safe_to_bootstrap: 1" in state.read_text():  # It was alone, or bootstrap chose it.
             server.append("--wsrep-new-cluster")
         return server
@@ -97,41 +111,40 @@ class Galera(mariadb.MariaDB):
             f"--wsrep-slave-threads={self.appliers}",
         ]
 
-    def recover(self, node: Node) -> tuple[str, int] | None:
-        """Return the cluster's UUID and the number of the last commit of a node that is down.
-
-        After a crash only InnoDB knows them.  A copy from a donor that was cut short has none.
-        """
+    def position(self, node: Node) -> Position:
+        """Return the last commit of a node that is down.  After a crash, only InnoDB knows it."""
+        if saved := re.search(r"uuid: +(\S+)\nseqno: +(\d+)", saved_state(node).read_text()):
+            return Position(saved[1], int(saved[2]))
         log = node.directory / "recovery.log"
         try:
             node.run(*self.server(node), "--wsrep-recover", f"--log-error={log}")
-        except RuntimeError:
-            return None
-        uuid, number = re.findall(r"Recovered position: (\S+):(-?\d+)", log.read_text())[-1]
-        return uuid, int(number)
+        except RuntimeError:  # It crashed while it got a copy from a donor, and needs a new one.
+            return NOWHERE
+        cluster, number = re.findall(r"Recovered position: (\S+):(-?\d+)", log.read_text())[-1]
+        return Position(cluster, int(number))
 
     def bootstrap(self, nodes: Sequence[Node]) -> None:
         """Do as the manual tells operators: let the most advanced node found the cluster anew."""
         members = [node for node in nodes if saved_state(node).exists()]
-        positions = {node.name: self.recover(node) or ("", -1) for node in members}
-        for node in members:
-            state = saved_state(node)
+        with ThreadPoolExecutor() as pool:
+            positions = list(pool.map(self.position, members))
+        for state in map(saved_state, members):
             state.write_text(state.read_text().replace("bootstrap: 1", "bootstrap: 0"))
             # Or the others might restore their last primary component beside the new one.
             state.with_name("gvwstate.dat").unlink(missing_ok=True)
-
-        def progress(node: Node) -> tuple[int, bool]:
-            is_whole = not saved_state(node).with_name("sst_in_progress").exists()
-            return positions[node.name][1], is_whole
-
-        founder = max(members, key=progress)
-        uuid, _ = positions[founder.name]
+        founder, last = max(
+            zip(members, positions, strict=True),
+            key=lambda it: (it[1].number, not is_half_copied(it[0])),
+        )
         saved_state(founder).write_text(
-            f"version: 2.1\nuuid: {uuid}\nseqno: -1\nsafe_to_bootstrap: 1\n"
+            f"version: 2.1\nuuid: {last.cluster}\nseqno: {last.number}\nsafe_to_bootstrap: 1\n"
         )
 
     def ready(self, node: Node) -> bool:
         return wsrep_status(node, "ready") == "ON"
+
+    def setup(self, nodes: Sequence[Node]) -> None:
+        """Create nothing; but so the first copies, which rsync does not sync, count as durable."""
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         for node in nodes:
