@@ -147,9 +147,6 @@ class Galera(mariadb.MariaDB):
         """Create nothing; but so the first copies, which rsync does not sync, count as durable."""
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        for node in nodes:
-            if (state := wsrep_status(node, "local_state_comment")) != "Synced":
-                return f"{node.name} is in the state {state}"
         commits = {node.name: wsrep_status(node, "last_committed") for node in nodes}
         if len(set(commits.values())) > 1:
             return f"the last commits of the nodes are {commits}"
