@@ -140,14 +140,15 @@ def ask(node: Node, question: Call | str) -> Any:
 
 def administer(node: Node, *command: str) -> Any:
     """Send a command as the library's tool `syncobj_admin` does."""
-    address = f"{node.host}:{node.port('peer')}"
-    try:
-        answer = TcpUtility(timeout=3).executeCommand(address, list(command))
-    except UtilityException as error:
-        raise ConnectionError(error) from error
-    if isinstance(answer, str) and not answer.startswith("SUCCESS"):
-        raise RuntimeError(answer)
-    return answer
+    utility, peer = TcpUtility(timeout=3), f"{node.host}:{node.port('peer')}"
+    for _ in range(50):  # A leader refuses while it is new, or while its successor lacks an entry.
+        try:
+            answer = utility.executeCommand(peer, list(command))
+        except UtilityException as error:
+            raise ConnectionError(error) from error
+        if not str(answer).startswith("FAIL"):
+            return answer
+    raise RuntimeError(f"{node.name} refused to {command[0]}")
 
 
 def leader_of(nodes: Sequence[Node]) -> Node:
@@ -204,15 +205,14 @@ class PySyncObj(System):
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         if not hasattr(SyncObj, "transferLeadership"):
             raise RuntimeError("this version of PySyncObj cannot transfer the leadership")
-        leader = leader_of(nodes)
-        for _ in range(50):  # The leader refuses whenever an entry is still on its way to `node`.
-            with suppress(RuntimeError):
-                administer(leader, "transfer", address(node))
-                return
-        raise RuntimeError(f"{leader.name} refused to hand over")
+        administer(leader_of(nodes), "transfer", address(node))
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
-        administer(leader_of(nodes), "remove", address(node))  # A leader refuses to remove itself.
+        leader = leader_of(nodes)
+        if leader == node:  # It refuses to remove itself.
+            leader = next(other for other in nodes if other != node)
+            self.transfer_leadership(leader, nodes)
+        administer(leader, "remove", address(node))
 
     def add_node(self, node: Node, nodes: Sequence[Node]) -> None:
         leader = leader_of(nodes)
