@@ -48,6 +48,7 @@ EXEMPT = {
     ("hearsay/wall_clock.py", "datetime.now"): "names run directories",
     ("hearsay/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
     ("hearsay/systems/bundled/nats.py", "asyncio.sleep"): "it has only what a user's file has",
+    ("hearsay/systems/bundled/pysyncobj.py", "time.sleep"): "it has only what a user's file has",
     ("hearsay/systems/channel.py", "pickle.loads"): "it comes from a fork of this process",
     ("hearsay/systems/client_processes.py", "pickle.loads"): "it comes from the parent process",
 }

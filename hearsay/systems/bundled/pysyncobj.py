@@ -14,6 +14,7 @@ import logging
 import pickle
 import socket
 import sys
+import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from socketserver import StreamRequestHandler, ThreadingTCPServer
@@ -148,6 +149,7 @@ def administer(node: Node, *command: str) -> Any:
             raise ConnectionError(error) from error
         if not str(answer).startswith("FAIL"):
             return answer
+        time.sleep(0.02)
     raise RuntimeError(f"{node.name} refused to {command[0]}")
 
 
