@@ -96,7 +96,7 @@ class RedisWithSentinel(System):
 
     copies: int = 0
     appendfsync: Literal["always", "everysec", "no"] = "always"
-    rewrite_bytes: int = 64 * 2**20  # From this size on, the append-only file is rewritten.
+    rewrite_bytes: int = 67_108_864  # From this size on, the append-only file is rewritten.
 
     def command(self, node: Node) -> list[list[str]]:
         server = find_program("redis-server", package="redis-server")

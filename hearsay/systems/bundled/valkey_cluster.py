@@ -117,7 +117,7 @@ class Cluster(System):
     flavor: Literal["valkey", "redis"] = "valkey"
     failover: Literal["manual", "automatic"] = "manual"
     appendfsync: Literal["always", "everysec", "no"] = "always"
-    rewrite_bytes: int = 64 * 2**20  # From this size on, the append-only file is rewritten.
+    rewrite_bytes: int = 67_108_864  # From this size on, the append-only file is rewritten.
 
     def __init__(self) -> None:
         self._idle_drivers: list[Any] = []
