@@ -203,25 +203,24 @@ class _Survey:
         """Yield the workloads that a variant rules out, by changing what the system promises."""
         usual = self._system
         for name, text in _settings_in(values):
-            system = self._with(name, text)[0]
+            system = self._variant(name, text)
             if (system.promises, system.workloads) != (usual.promises, usual.workloads):
                 for workload in workloads:
                     if self._obstacle({name: text, WORKLOAD: workload}):
                         yield (name, text), (WORKLOAD, workload)
 
-    def _with(self, name: str, text: str) -> tuple[System, RunOptions]:
-        """Return the system and the options as a variant or a size changes them."""
-        if name == NODES:
-            return self._system, replace(self._options, nodes=int(text))
-        return with_settings(self._system, {name.removeprefix(SETTING): text}), self._options
+    def _variant(self, name: str, text: str) -> System:
+        return with_settings(self._system, {name.removeprefix(SETTING): text})
 
     def _kinds(
         self, values: Mapping[str, tuple[str, ...]], conflicts: list[tuple[Value, Value]]
     ) -> dict[str, tuple[str, ...]]:
         """Return the kinds of faults to draw; add the sizes and variants that rule one out."""
-        usual, reasons = _tolerated(self._system, self._options)
-        others = [*((NODES, size) for size in values[NODES]), *_settings_in(values)]
-        by_value = {value: _tolerated(*self._with(*value))[0] for value in others}
+        sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
+        largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
+        usual, reasons = _tolerated(self._system, largest)
+        by_value = {(NODES, size): _tolerated(self._system, it)[0] for size, it in sized.items()}
+        by_value |= {it: _tolerated(self._variant(*it), largest)[0] for it in _settings_in(values)}
         conflicts += [
             (value, (FAULTS, kind))
             for value, kinds in by_value.items()

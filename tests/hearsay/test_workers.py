@@ -61,7 +61,7 @@ def test_a_process_that_takes_too_long_is_ended_and_the_rest_goes_on() -> None:
 
 
 def test_workers_without_room_stay_idle() -> None:
-    with Pool(lambda _: os.getpid(), 3, has_room=lambda _: False) as pool:
+    with Pool[int, int](lambda _: os.getpid(), 3, has_room=lambda _: False) as pool:
         processes = [process for _, process in pool.spread(range(4))]
     assert (len(processes), len(set(processes))) == (4, 1)
 

@@ -117,6 +117,11 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
 
 
+def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> None:
+    tasks = drawn(system_in(tmp_path, f"{PLAIN}; default_nodes = 1; cluster_sizes = (2,)"), 10)
+    assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
+
+
 def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
     more = 'tolerated_faults = ("pause",); promises = "sequential"; workloads = ()'
     tasks = drawn(system_in(tmp_path, more))
