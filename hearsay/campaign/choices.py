@@ -38,14 +38,16 @@ from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.kinds import FAULT_KINDS, faults_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options, settings_in, workload_of
-from hearsay.system_table import SYSTEMS
+from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.control import Damageable
 from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import prepare, with_defaults
 from hearsay.systems.interface.settings import variants_of, with_settings
+from hearsay.systems.interface.steps import STEP_WORKLOADS
 from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.preview import clock_means_of
 from hearsay.user_workloads import stock_name, workloads_of
+from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import options_of
 
 _RATES: Final = ("100", "400", "30", "1500")
@@ -135,7 +137,8 @@ class _Survey:
         possible = []
         for value in dict.fromkeys(values) if self._is_open(name) else ():
             if why := self._obstacle({name: value}):
-                self._left_out[why.replace(repr(value), "it")].append(f"{name} {value}")
+                reason = why.removeprefix(f"--{name} {value}: ").partition("; try ")[0]
+                self._left_out[reason].append(f"{name} {value}")
             else:
                 possible.append(value)
         return tuple(possible)
@@ -143,6 +146,8 @@ class _Survey:
     def _workloads(self) -> list[str]:
         """Return the default workload, and then the others that the system lists."""
         listed, entry = list(workloads_of(self._system)), SYSTEMS.get(self._options.system)
+        if self._options.system == BUILT_IN:
+            listed = [*STEP_WORKLOADS, *WORKLOADS]
         first = self._fixed.get(WORKLOAD) or self._system.default_workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:

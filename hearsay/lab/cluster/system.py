@@ -49,10 +49,8 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.machine import CLOCK_CONDITIONS
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.steps import STEP_WORKLOADS
 from hearsay.systems.interface.system import Damage, System
 from hearsay.wall_clock import deadline_after, pause
-from hearsay.workloads.catalogue import WORKLOADS
 
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
@@ -70,7 +68,6 @@ class GossipRaft(System):
     smart_clients = True
     never_blocks = True
     tolerates_damage = True
-    workloads = tuple(dict.fromkeys((*STEP_WORKLOADS[:5], *WORKLOADS)))
     cluster_sizes = (5, 1)
     failpoints = ("clock", "disk", "power", "crash")
     outlives_removal = True
