@@ -6,7 +6,6 @@ import json
 import shlex
 import signal
 import subprocess
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +16,7 @@ from typing import Annotated, Final
 import typer
 
 from hearsay.files import replace_file
+from hearsay.wall_clock import monotonic_seconds, utc_now
 from tests.databases import record
 from tests.databases.page import PAGE, page_of
 from tests.databases.record import Hunted, Search, Tries
@@ -83,12 +83,12 @@ def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) 
         if not finding.campaign:
             continue
         with _campaign(finding.server, finding.campaign, seconds) as (process, store):
-            start, is_found = time.monotonic(), False
+            start, is_found = monotonic_seconds(), False
             while not is_found and process.returncode is None:
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(1)
                 is_found = first_shown(finding.found, store) is not None
-            search = Search(is_found=is_found, seconds=round(time.monotonic() - start))
+            search = Search(is_found=is_found, seconds=round(monotonic_seconds() - start))
         if is_found or _verdicts(store):
             _note(finding.row, search, write=write)
 
@@ -105,9 +105,9 @@ def hunts(
         if names and not {hunt.server, record.system_of(hunt.campaign)} & {*names}:
             continue
         with _campaign(hunt.server, hunt.campaign, minutes * 60) as (process, store):
-            start = time.monotonic()
+            start = monotonic_seconds()
             process.wait()
-        spent = min(minutes, round((time.monotonic() - start) / 60))
+        spent = min(minutes, round((monotonic_seconds() - start) / 60))
         if verdicts := _verdicts(store):
             _note(hunt.key, Hunted(minutes=spent, verdicts=verdicts), write=write)
 
@@ -159,7 +159,7 @@ def _note(key: int | str, figures: Tries | Search | Hunted, *, write: bool) -> N
 
 
 def _log(text: str) -> None:
-    line = f"{time.strftime('%H:%M:%S')} {text}\n"
+    line = f"{utc_now():%H:%M:%S} {text}\n"
     print(line, end="", flush=True)
     with LOG.open("a", encoding="utf-8") as file:
         file.write(line)

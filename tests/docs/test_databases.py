@@ -1,34 +1,47 @@
-"""Each bundled database has a page in the docs, which quotes the verdict on a recorded run."""
+"""Each bundled database has a page in the docs, and each recorded run shows its finding."""
 
 from __future__ import annotations
 
+import re
 import runpy
 
 import pytest
 
+from tests.databases import record
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"
 BUNDLED = (ROOT / "hearsay/systems/bundled").glob("[a-z]*.py")
 SYSTEMS = sorted({path.stem for path in BUNDLED} - {"maelstrom"})
+RECORDED = [finding for finding in record.read().finding if finding.history]
 
 
-@pytest.mark.parametrize("system", SYSTEMS)
-def test_a_page_quotes_the_headline_and_diagnosis_of_its_recorded_run(system: str) -> None:
-    page = " ".join((PAGES / f"{system}.md").read_text(encoding="utf-8").split())
-    done = hearsay_here("check", str(PAGES / "histories" / f"{system}.jsonl.gz"))
-    assert done.returncode == 1
+def test_each_system_has_a_page_that_the_overview_names() -> None:
+    overview = (PAGES / "index.md").read_text(encoding="utf-8")
+    assert [system for system in SYSTEMS if f"]({system}.md)" not in overview] == []
+
+
+def test_the_page_of_etcd_quotes_its_recorded_run() -> None:
+    page = " ".join((PAGES / "etcd.md").read_text(encoding="utf-8").split())
+    done = hearsay_here("check", PAGES / "histories" / "etcd.jsonl.gz")
     headline, *lines = map(str.strip, done.stdout.splitlines())
     assert headline in page
-    if "Diagnosis:" in page:
-        assert next(line for line in lines if line.startswith("Diagnosis:")) in page
+    assert next(line for line in lines if line.startswith("Diagnosis:")) in page
+
+
+@pytest.mark.parametrize("finding", RECORDED, ids=lambda finding: finding.history)
+def test_a_recorded_run_shows_its_finding(finding: record.Finding) -> None:
+    own = ("--workload", finding.workload) if finding.workload else ()
+    done = hearsay_here("check", PAGES / "histories" / finding.history, *own)
+    assert done.returncode == 1
+    assert re.search(finding.found, done.stdout)
 
 
 @pytest.mark.deep
 def test_the_site_shows_the_report_and_the_source() -> None:
     hook = runpy.run_path(str(ROOT / "docs" / "hooks" / "databases.py"))
-    assert "split brain" in hook["report_of"](PAGES / "histories" / "redis.jsonl.gz")
+    assert "overdue-lease" in hook["report_of"](PAGES / "histories" / "etcd_lease.jsonl.gz")
+    assert hook["on_page_markdown"]("[run](redis.jsonl.gz)") == "[run](redis.jsonl.gz.html)"
     page = hook["on_page_markdown"]((PAGES / "redis.md").read_text(encoding="utf-8"))
-    assert "(histories/redis.jsonl.gz.html)" in page
     assert "class RedisWithSentinel" in page
