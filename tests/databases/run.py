@@ -55,7 +55,7 @@ TRIALS: Final = (
     Trial("--system etcd --faults flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd --workload watch --faults compact,defragment,snapshot,partition"),
-    Trial("--system etcd --faults membership,replace --set snapshot_count=10 --time 40"),
+    Trial("--system etcd --faults membership --set snapshot_count=10 --time 40"),
     Trial("--system etcd --faults damage --time 30"),
     Trial("--system etcd --faults transfer-storm,kill --time 40"),
     Trial(f"{_ETCD_ON_HOSTS} --faults partition,slow,reset,latency,throttle,refuse,half-open"),

@@ -30,6 +30,7 @@ def test_the_page_of_etcd_quotes_its_recorded_run() -> None:
     assert next(line for line in lines if line.startswith("Diagnosis:")) in page
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("finding", RECORDED, ids=lambda finding: finding.history)
 def test_a_recorded_run_shows_its_finding(finding: record.Finding) -> None:
     own = ("--workload", finding.workload) if finding.workload else ()
