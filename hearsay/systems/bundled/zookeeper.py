@@ -51,7 +51,7 @@ class Client:
             case Read(key=key) if self.has_sets:
                 self.catch_up()
                 children = self.zk.get_children(key) if self.zk.exists(key) else ()
-                return Ok((sorted(map(int, children)),))
+                return Ok((tuple(sorted(map(int, children))),))
             case Read(key=key):
                 return Ok((self.read(key)[0],))
             case Add(key=key, element=element):
