@@ -110,13 +110,12 @@ class Postgres(System):
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     default_nodes = 1
     cluster_sizes: Sequence[int] = (1, 2)
-    variants = {"isolation": ("repeatable-read",), "wal": ("2MB",)}
+    variants = {"isolation": ("repeatable-read",)}
 
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
     fsync: bool = True
     synchronous_commit: bool = True
-    wal: str = "1GB"  # max_wal_size: the less, the more often there is a checkpoint.
 
     @property
     def promises(self) -> str:
@@ -151,7 +150,6 @@ class Postgres(System):
             "dynamic_shared_memory_type": "mmap",  # A kill would leave files in /dev/shm.
             "fsync": self.fsync,
             "synchronous_commit": self.synchronous_commit,
-            "max_wal_size": self.wal,
             "deadlock_timeout": "50ms",  # Abort a deadlock before its clients time out.
             # After a crash, sync the file system at once, and not a thousand files one by one.
             "recovery_init_sync_method": "syncfs",
@@ -165,7 +163,7 @@ class Postgres(System):
     def install(self, primary: Node) -> None:
         """Create the data of the primary; at the beginning, give each replica a copy."""
         initdb, data = find_program("initdb", package="postgresql"), primary.directory / "data"
-        options = ("--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "--wal-segsize=1")
+        options = ("--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync")
         primary.run(initdb, "-D", data, "--username=postgres", *options)
         with (data / "pg_hba.conf").open("a") as rules:  # Other hosts may connect, too.
             rules.write("host all,replication all samenet trust\n")
