@@ -98,13 +98,15 @@ def hunts(
     names: Annotated[list[str] | None, typer.Argument(help="Systems or servers.")] = None,
     *,
     minutes: int = 20,
+    jobs: Annotated[int, typer.Option(help="Runs at a time; 0 fills the machine.")] = 0,
     write: Write = False,
 ) -> None:
     """Run each hunt's campaign for MINUTES, and count the verdicts."""
     for hunt in record.read().hunt:
         if names and not {hunt.server, record.system_of(hunt.campaign)} & {*names}:
             continue
-        with _campaign(hunt.server, hunt.campaign, minutes * 60) as (process, store):
+        settings = f"{hunt.campaign} --jobs {jobs}"
+        with _campaign(hunt.server, settings, minutes * 60) as (process, store):
             start = monotonic_seconds()
             process.wait()
         spent = min(minutes, round((monotonic_seconds() - start) / 60))
