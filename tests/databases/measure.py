@@ -95,7 +95,7 @@ def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) 
 
 @app.command()
 def hunts(
-    names: Annotated[list[str] | None, typer.Argument(help="Systems or servers.")] = None,
+    names: Annotated[list[str] | None, typer.Argument(help="Systems; by default, all.")] = None,
     *,
     minutes: int = 20,
     jobs: Annotated[int, typer.Option(help="Runs at a time; 0 fills the machine.")] = 0,
@@ -103,7 +103,7 @@ def hunts(
 ) -> None:
     """Run each hunt's campaign for MINUTES, and count the verdicts."""
     for hunt in record.read().hunt:
-        if names and not {hunt.server, record.system_of(hunt.campaign)} & {*names}:
+        if names and record.system_of(hunt.campaign) not in names:
             continue
         settings = f"{hunt.campaign} --jobs {jobs}"
         with _campaign(hunt.server, settings, minutes * 60) as (process, store):
