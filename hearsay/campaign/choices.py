@@ -262,8 +262,8 @@ def _tolerated(
 def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name, nodes = type(system).__name__, node_names(options)
-    if system.tolerated_faults is not None and kind not in system.tolerated_faults:
-        return f"not among {name}.tolerated_faults"
+    if not system.tolerates(kind):
+        return f"{name} does not claim to survive them"
     if options.reads == "lease" and kind in FAULT_KINDS and FAULT_KINDS[kind].unsafe_for_leases:
         return "leases rely on clocks"
     for fault in faults_of(catalogue.variants(kind, nodes)):

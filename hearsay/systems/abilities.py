@@ -8,7 +8,6 @@ from typing import Final
 
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.fault_effects import EFFECTS
-from hearsay.limits import not_one_of
 from hearsay.mistakes import defined_at
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import (
@@ -78,8 +77,7 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
     Whoever knows its program can name the means for its ``clocks`` more exactly.
 
     Raises:
-        BadInput: One of its own faults has a name that is taken, or an unknown target; or
-            ``tolerated_faults`` names an unknown kind.
+        BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
     lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
     table = _means(system, clocks)
@@ -122,11 +120,6 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
         tolerates_damage=system.tolerates_damage,
         allows_void_partitions=isinstance(system.messages, MaelstromNetwork),
     )
-    tolerated: object = system.tolerated_faults
-    for kind in [tolerated] if isinstance(tolerated, str) else system.tolerated_faults or ():
-        if kind not in catalogue.kinds or kind is tolerated:
-            problem = "needs a comma" if kind is tolerated else not_one_of(kind, catalogue.kinds)
-            raise BadInput(f"--system: {type(system).__name__}.tolerated_faults: {problem}")
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"
         if name in _TAKEN or hasattr(System, name.replace("-", "_")):

@@ -171,7 +171,6 @@ class Maelstrom(System):
         "append": {"demands": "sanity"},
         "wr": {"demands": "sanity"},
     }
-    tolerated_faults = ("partition", "flapping", "slow", "latency")  # Nodes store nothing.
     cluster_sizes = (5,)
     refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     bin: str = ""
@@ -184,6 +183,9 @@ class Maelstrom(System):
         return MaelstromNetwork(
             latency_ms=self.latency, distribution=self.latency_dist, topology=self.topology
         )
+
+    def tolerates(self, kind: str) -> bool:
+        return kind in ("partition", "flapping", "slow", "latency")  # Nodes store nothing.
 
     def for_run(self, options: Any) -> System:
         for name, value in self.default_options.get(options.workload, {}).items():

@@ -180,6 +180,9 @@ class PySyncObj(System):
     variants = {"compaction": (10, 100)}
     compaction: int = 5000  # A node takes a snapshot when its log has more entries than this.
 
+    def tolerates(self, kind: str) -> bool:
+        return kind != "power"
+
     def command(self, node: Node) -> list[str]:
         conf = {
             "bindAddress": f"{node.host}:{node.port('peer')}",

@@ -177,8 +177,6 @@ class System(abc.ABC):
             ``{"compaction": (10, 1000)}``.  Campaigns try them beside the default, the first ones
             first, unless ``--set`` gives that option.
         cluster_sizes: The numbers of nodes that campaigns try beside the default: ``(1, 5)``.
-        tolerated_faults: The kinds of faults under which the promise holds, if not all that the
-            system can suffer: ``("partition", "pause")``.  Campaigns draw only these.
     """
 
     network: str = "proxies"
@@ -212,7 +210,6 @@ class System(abc.ABC):
     default_timeout_ms: int | None = None
     variants: Mapping[str, Sequence[object]] = MappingProxyType({})
     cluster_sizes: Sequence[int] = ()
-    tolerated_faults: Sequence[str] | None = None
 
     @property
     def promises(self) -> str:
@@ -224,6 +221,14 @@ class System(abc.ABC):
         and ``--consistency-model`` overrule it.
         """
         return ""
+
+    def tolerates(self, kind: str) -> bool:
+        """Return whether the promise holds under ``--faults KIND``; campaigns draw only such kinds.
+
+        A system that never syncs returns ``kind != "power"``.  It must be a plain ``def``.
+        """
+        del kind
+        return True
 
     def for_run(self, options: RunOptions) -> System:
         """Return the system that makes one run; all the methods below are called on that one.

@@ -123,7 +123,7 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
 
 
 def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
-    more = 'tolerated_faults = ("pause",); promises = "sequential"; workloads = ()'
+    more = 'tolerates = lambda _, kind: kind == "pause"; promises = "sequential"; workloads = ()'
     tasks = drawn(system_in(tmp_path, more))
     assert kinds(tasks) == {"pause"}
     assert values(tasks, "workload") == {"register"}
@@ -141,8 +141,6 @@ def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
         ('variants = {"batch_size": 1}', "it must give options a tuple"),
         ("cluster_sizes = (0,)", "not a tuple of numbers of nodes"),
         ("cluster_sizes = 3", "needs a comma"),
-        ('tolerated_faults = ("kil",)', "tolerated_faults: 'kil' is not one of"),
-        ('tolerated_faults = "kill"', "needs a comma"),
     ],
 )
 def test_a_wrong_declaration_is_named(tmp_path: Path, more: str, problem: str) -> None:
