@@ -35,6 +35,11 @@ class PostgresWithFailover(postgres.Postgres):
 
     has_failed_over = False
 
+    @property
+    def promises(self) -> str:
+        # Nobody fences the old primary, so the clients that stay with it read old data.
+        return super().promises.removeprefix("strong-")
+
     def primary_of(self, node: Node) -> str:
         return node.address_of(list(node.members)[self.has_failed_over])
 
