@@ -44,6 +44,7 @@ import heapq
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from enum import Enum
 from typing import Final, assert_never
 
@@ -200,6 +201,14 @@ class Driver:
         return None if cause is None else cause[0].node
 
     # --- inputs ------------------------------------------------------------------
+
+    def extend_limits(self, least: Nanos) -> None:
+        """Raise ``recovery_max`` and ``settle_max`` to ``least``, for a system that is slow."""
+        self._options = replace(
+            self._options,
+            recovery_max=max(self._options.recovery_max, least),
+            settle_max=max(self._options.settle_max, least),
+        )
 
     def start(self, now: Nanos) -> tuple[Effect, ...]:
         """Open the clients.  Call this once, before anything else."""

@@ -43,7 +43,7 @@ STEP_TIMEOUT_S: Final = 40.0
 """The time limit for one step of the nemesis, such as injecting or undoing a fault.
 
 A step that hangs must not delay the healing of other faults. But a step may have to start a node,
-so the limit is longer than the slowest start.
+so the limit is longer than a usual start; a slower one goes on by itself.
 """
 
 

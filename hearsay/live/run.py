@@ -114,6 +114,7 @@ async def run_live(
                 await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
                 await _await_first_settling(options, run, running)
+                driver.extend_limits(Nanos(round(running.patience_s * 1e9)))
                 knows_roles = running.polling.knows_roles() or bool(run.traces())
                 if overrides(system, "leader") and not knows_roles:
                     await stopping.enter_async_context(observer.watching_leader())

@@ -284,9 +284,10 @@ def _require_complete(system: System) -> None:
             f"--system: {name}.cluster_sizes is {system.cluster_sizes!r}, not a tuple of numbers"
             " of nodes"
         )
-    seconds: object = system.connect_timeout_s
-    if not isinstance(seconds, int | float) or not seconds > 0:
-        raise BadInput(f"--system: {name}.connect_timeout_s is {seconds!r}, not a positive number")
+    for limit in ("connect_timeout_s", "start_timeout_s"):
+        seconds = getattr(system, limit)
+        if not isinstance(seconds, int | float) or not seconds > 0:
+            raise BadInput(f"--system: {name}.{limit} is {seconds!r}, not a positive number")
     if not system.ports:
         raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
     if isinstance(system.ports, Mapping) and not all(map(_is_port, system.ports.values())):

@@ -25,7 +25,7 @@ from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.system_under_test.processes.child import START_TIMEOUT_S, Death
+from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.base import DeathWatch, OperationClient, all_of
@@ -66,9 +66,6 @@ CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
 """Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
 
-READY_MAX_S: Final = 60.0
-"""The time, in seconds, that a node may take from accepting connections to being ready."""
-
 LONE_START_MAX_S: Final = 5.0
 """The seconds to wait for a restart while another node is down; it then goes on by itself."""
 
@@ -78,6 +75,9 @@ RECOVERY_MAX_S: Final = 10.0
 STRANDED_MAX_S: Final = 6.0
 """The seconds for which no node of a healed cluster may be ready before it is bootstrapped anew."""
 
+PATIENCE_FACTOR: Final = 2
+"""A restart or a recovery may always take this many times as long as the first start did."""
+
 
 class SystemRunner(Linked, Machines, Operator):
     """A running ``System``, with the means to inject faults into its nodes and links."""
@@ -85,6 +85,8 @@ class SystemRunner(Linked, Machines, Operator):
     _bootstrap: asyncio.Task[None] | None = None
     _is_stranded: Callable[[], bool] | None = None
     _was_rescued = False
+    patience_s = 0.0
+    """The least time limit for coming back after a fault, which grows on a slow machine."""
 
     def __init__(
         self,
@@ -130,7 +132,7 @@ class SystemRunner(Linked, Machines, Operator):
         Operator.__init__(self)
         self.on_death: DeathWatch | None = None
         self.on_alarm: Callable[[str, str, str], None] | None = None
-        clock = clock or RunClock()
+        self._clock = clock = clock or RunClock()
         if isinstance(routed := system.messages, MaelstromNetwork):
             self._network = Stations(
                 routed, self.nodes, workload, rng, clock=clock, record=messages
@@ -189,9 +191,7 @@ class SystemRunner(Linked, Machines, Operator):
             if self._elsewhere is not None:
                 await self._elsewhere.start()
             self.guarded.open()
-            await all_of(map(self._describe, self.nodes))
-            await self.start(*self.nodes)
-            await all_of(self._await(node, self._unready, READY_MAX_S) for node in self.nodes)
+            await self._start_first()
             self._is_set_up = True
             await self.guarded.setup(self._direct)
             if self._elsewhere is not None:
@@ -208,6 +208,14 @@ class SystemRunner(Linked, Machines, Operator):
             await self.__aexit__()
             raise
         return self
+
+    async def _start_first(self) -> None:
+        """Start all nodes, wait until they are ready, and learn how long that takes here."""
+        began, ready_max_s = self._clock.now(), 2 * self.guarded.system.start_timeout_s
+        await all_of(map(self._describe, self.nodes))
+        await self.start(*self.nodes)
+        await all_of(self._await(node, self._unready, ready_max_s) for node in self.nodes)
+        self.patience_s = PATIENCE_FACTOR * round((self._clock.now() - began) / 1e9)
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
@@ -504,12 +512,15 @@ class SystemRunner(Linked, Machines, Operator):
             if node in self._crashes:
                 await self._crashes[node].disarm()
             self._forget_disk_errors(node)
+        seconds = max(self.guarded.system.start_timeout_s, self.patience_s)
+        if member.process is not None:
+            member.process.start_timeout_s = seconds
         await member.start()
         self.polling.begin(member)
         if member.process is None:
             if was_down:
                 self.events.started(node)
-            await self._await(node, self._unconnected, START_TIMEOUT_S)
+            await self._await(node, self._unconnected, seconds)
         self._serving.add(node)
 
     async def pause(self, node: NodeId) -> None:
@@ -544,7 +555,7 @@ class SystemRunner(Linked, Machines, Operator):
         if None in await asyncio.gather(*map(self._unready, self.nodes)):
             self._is_stranded = None
         elif self._is_stranded is None:
-            self._is_stranded = deadline_after(STRANDED_MAX_S)
+            self._is_stranded = deadline_after(max(STRANDED_MAX_S, self.patience_s / 4))
         elif self._is_stranded():
             self._was_rescued = True
             await self.kill_at_once(self.nodes)

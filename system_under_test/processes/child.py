@@ -75,6 +75,7 @@ class ChildProcess:
         self._on_death = on_death
         self.on_start: Callable[[], None] = lambda: None
         """Called whenever there is a new process, before that is ready."""
+        self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
         self._asked_to_end = False
@@ -241,11 +242,11 @@ class ChildProcess:
         while line is None:
             self._has_paused = self.paused
             try:
-                async with asyncio.timeout(START_TIMEOUT_S):
+                async with asyncio.timeout(self.start_timeout_s):
                     line = await process.stdout.readline()
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
-                    failed = self._failed(f"was not ready within {START_TIMEOUT_S:g} s")
+                    failed = self._failed(f"was not ready within {self.start_timeout_s:g} s")
                     raise NotReady(str(failed)) from error
         if not line:
             status = await process.wait()

@@ -62,6 +62,7 @@ class Galera(mariadb.MariaDB):
     restarts_after = (r"mariadbd: Terminated\.", "SST failed")  # A joiner has lost its donor.
     # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
     default_options = {"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}}
+    start_timeout_s = 90  # One node after another gets its first copy of the data.
     default_nodes = 3
     cluster_sizes = (3, 5)
     variants = {"gcache": ("128K",), "appliers": (4,)}

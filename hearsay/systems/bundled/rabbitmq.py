@@ -95,6 +95,7 @@ class RabbitMQ(System):
     network = "hosts"  # Erlang finds a node by its host name, through that host's own epmd.
     # A node has started when its first port is open.  The broker follows its VM by many seconds.
     ports = {"erlang": 25672, "amqp": 5672}
+    start_timeout_s = 90
     workloads = ("total-queue",)
     default_options = {"total-queue": {"duplicates": "allowed"}}
     refusals = (UnroutableError,)

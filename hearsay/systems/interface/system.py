@@ -165,6 +165,8 @@ class System(abc.ABC):
             ``roles`` a property that reads an option.
         client_roles: The roles of the nodes to which clients connect; by default all.
         connect_timeout_s: The seconds after which ``connect`` is given up.
+        start_timeout_s: The seconds that a node may take to listen, and half of those that it may
+            then take to get ready for the run.
         default_workload: The name of the workload unless a run names ``--workload``; by default
             the first of ``workloads``.
         default_options: Options that a stock workload has on your system unless a run sets them, by
@@ -203,6 +205,7 @@ class System(abc.ABC):
     roles: Mapping[str, int] = MappingProxyType({})
     client_roles: Sequence[str] = ()
     connect_timeout_s: float = 15.0
+    start_timeout_s: float = 30.0
     default_workload: str | None = None
     default_options: Mapping[str, Mapping[str, int | str]] = MappingProxyType({})
     default_nodes: int | None = None
@@ -294,8 +297,8 @@ class System(abc.ABC):
         say, and mark the one that ``command`` shall start as the founder.  No node runs meanwhile,
         and what this method writes is durable.  It is not called before the first start of a run.
 
-        If no node gets ready within 6 s after all faults are healed, Hearsay kills them all and
-        bootstraps them, once; the verdict's summary says so.
+        If no node gets ready within 6 s after all faults are healed (later, if the first start was
+        slow), Hearsay kills them all and bootstraps them, once; the verdict's summary says so.
         """
         del nodes
         return None

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.systems import launcher
@@ -104,12 +103,12 @@ def run_of(program: str, path: Path) -> tuple[SystemRunner, str]:
     ids=["ends", "changes its user and ends", "goes into the background", "never listens"],
 )
 async def test_a_node_that_does_not_start_is_told_and_leaves_nothing(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, program: str, said: str
+    tmp_path: Path, program: str, said: str
 ) -> None:
+    system, mark = run_of(program, tmp_path)
     # Only the time-out case gets a short limit. On a busy machine, the other programs could
     # otherwise time out before they exit.
-    monkeypatch.setattr(child, "START_TIMEOUT_S", 2.0 if "within 2 s" in said else 60.0)
-    system, mark = run_of(program, tmp_path)
+    system.guarded.system.start_timeout_s = 2.0 if "within 2 s" in said else 60.0
     with pytest.raises(ProcessFailed) as failed:
         async with system:
             pass

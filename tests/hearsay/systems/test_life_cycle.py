@@ -24,6 +24,7 @@ from hearsay.nemesis.target import All, Role
 from hearsay.systems import processes
 from hearsay.systems.file import with_defaults
 from hearsay.systems.processes import SystemRunner
+from hearsay.wall_clock import RunClock
 from hearsay.workloads.client_options import Contact
 
 WAITS_FOR_ALL = """
@@ -135,6 +136,7 @@ def test_roles_fix_the_number_of_nodes() -> None:
         ({"client_roles": ("ruoter",)}, {}, "client_roles: 'ruoter' is not one of shard, router"),
         ({"client_roles": "router"}, {}, "needs a comma"),
         ({"connect_timeout_s": "soon"}, {}, "connect_timeout_s is 'soon'"),
+        ({"start_timeout_s": 0}, {}, "start_timeout_s is 0"),
     ],
 )
 def test_wrong_roles_and_limits_are_refused(
@@ -185,11 +187,34 @@ async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_p
         assert (own.asked[0], sorted(own.asked[1:])) == ("bootstrap of 2", ["n0", "n1"])
 
 
+async def test_a_slow_first_start_extends_the_limits_after_faults(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(processes, "STRANDED_MAX_S", 0)
+    clock, own = RunClock(), Bootstrapped()
+
+    def take_an_hour(_: Node) -> None:
+        clock.began_at -= 3600 * 10**9
+
+    monkeypatch.setattr(own, "ready", take_an_hour)
+    async with SystemRunner(own, 1, tmp_path, random.Random(1), clock=clock) as system:
+        assert system.patience_s >= 2 * 3600
+        own.start_timeout_s = 1e-9
+        await system.kill(*system.nodes)
+        await system.start(*system.nodes)
+        own.asked.clear()
+        monkeypatch.setattr(own, "ready", lambda _: False)
+        for _ in range(3):
+            assert await system.unreachable()
+        assert not own.asked
+
+
 @pytest.mark.parametrize("is_stranded", [False, True])
 async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
 ) -> None:
     monkeypatch.setattr(processes, "STRANDED_MAX_S", 0)
+    monkeypatch.setattr(processes, "PATIENCE_FACTOR", 0)
     unready: set[str] = set()
 
     class Stranded(Bootstrapped):
