@@ -87,7 +87,7 @@ def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) 
             while not is_found and process.returncode is None:
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(1)
-                is_found = first_shown(finding.found, store) is not None
+                is_found = first_shown(finding.found, store, finding.under) is not None
             search = Search(is_found=is_found, seconds=round(monotonic_seconds() - start))
         if is_found or _verdicts(store):
             _note(finding.row, search, write=write)

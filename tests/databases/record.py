@@ -48,6 +48,8 @@ class Finding(_Entry, frozen=True, kw_only=True):
         control: A command that differs as little as possible, and must be valid.
         control_server: The control's server, if it is another one.
         campaign: The system and its settings, for a campaign without a file; "" to try none.
+        under: If another bug of the system looks the same, the kinds of faults that tell them
+            apart.  A run of the campaign counts only if it has no others.
         history: A file in ``docs/databases/histories`` that shows it.
         workload: The ``--workload`` that checks that file, unless it is a stock one.
     """
@@ -62,6 +64,7 @@ class Finding(_Entry, frozen=True, kw_only=True):
     control: str
     control_server: str = ""
     campaign: str = ""
+    under: tuple[str, ...] = ()
     history: str = ""
     workload: str = ""
 

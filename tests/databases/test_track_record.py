@@ -78,6 +78,25 @@ def test_only_a_miss_gets_another_try(
     assert run.passes(Trial("--system etcd", "lost", tries=2)) is passes
 
 
+@pytest.mark.parametrize(
+    ("faults", "schedule", "second"),
+    [
+        (["pause"], None, 0),
+        (["pause", "kill"], None, None),
+        ([], None, None),
+        (["pause"], "s", None),
+    ],
+)
+def test_a_run_with_other_faults_may_show_another_bug(
+    tmp_path: Path, faults: list[str], schedule: str | None, second: int | None
+) -> None:
+    (directory := tmp_path / "set" / "run").mkdir(parents=True)
+    (directory / "verdict.json").write_text('{"verdict": "invalid", "checkers": []}')
+    config = {"faults": faults, "schedule": schedule}
+    (directory / "run.json").write_text(json.dumps({"config": config}))
+    assert first_shown("invalid", tmp_path, under=("partition", "pause")) == second
+
+
 def test_only_a_matching_violation_counts(tmp_path: Path) -> None:
     anomalies = [{"kind": "stale", "at": 2e9}, {"kind": "lost", "at": 5e9}]
     for verdict, checker in (("invalid", {"anomalies": anomalies}), ("valid", {"note": "torn"})):

@@ -10,6 +10,7 @@ import shlex
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -114,12 +115,17 @@ def new_store(name: str) -> Path:
     return store
 
 
-def first_shown(found: str, store: Path) -> int | None:
-    """Return the second of its run at which a violation in ``store`` first matched ``found``."""
+def first_shown(found: str, store: Path, under: Collection[str] = ()) -> int | None:
+    """Return the second of its run at which a violation in ``store`` first matched ``found``.
+
+    With ``under``, only runs count that drew some of these kinds of faults, and no others.
+    """
     times = []
     for file in store.glob("*/*/verdict.json"):
         try:
             text = file.read_text(encoding="utf-8")
+            if under and not set() < _drawn_kinds(file.parent) <= {*under}:
+                continue
         except FileNotFoundError:  # A campaign deletes valid runs.
             continue
         verdict = json.loads(text)
@@ -129,3 +135,8 @@ def first_shown(found: str, store: Path) -> int | None:
             known = [at for one in matching if (at := one.get("until") or one.get("at"))]
             times.append(math.ceil(min(known, default=0) / 1e9))
     return min(times, default=None)
+
+
+def _drawn_kinds(run: Path) -> set[str]:
+    config = json.loads((run / "run.json").read_bytes())["config"]
+    return set() if config["schedule"] else {*config["faults"]}
