@@ -67,8 +67,10 @@ nav:
       - findings/pysyncobj.md
       - databases/redis.md
       - databases/valkey_cluster.md
+      - findings/valkey.md
       - databases/rabbitmq.md
       - databases/zookeeper.md
+      - findings/zookeeper.md
   - Coming from Maelstrom: maelstrom.md
   - Hearsay as a library: library.md
   - In your own tests: pytest.md

@@ -32,7 +32,7 @@ from hearsay import (
     find_program,
 )
 
-BARRIER = "/barrier"  # Not "/": after a write to the root, every node reports a wrong digest.
+BARRIER = "/barrier"  # Not "/": a write to the root can make all nodes report a wrong digest.
 
 
 class Client:
