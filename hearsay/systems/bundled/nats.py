@@ -183,9 +183,9 @@ class Nats(System):
         return Client(await connect(node), node.workload)
 
     def ready(self, node: Node) -> None:
-        monitor(
-            node, "healthz"
-        )  # It fails until the cluster has a leader, and the node is current.
+        # It fails until the cluster has a leader, and the node is current.  The full check can fail
+        # for good because of a consumer that a read has abandoned.
+        monitor(node, "healthz?js-server-only=true")
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         # A new leader refuses to place replicas until the servers have told it their free space.
