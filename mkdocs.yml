@@ -63,6 +63,7 @@ nav:
       - databases/galera.md
       - databases/mongodb.md
       - databases/nats.md
+      - findings/nats.md
       - databases/pysyncobj.md
       - findings/pysyncobj.md
       - databases/redis.md
