@@ -7,7 +7,7 @@ from typing import final
 
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
-from hearsay.histories.call import Indeterminate, Ok, Read, Txn, function_of
+from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Txn, function_of
 from hearsay.histories.history import History
 
 
@@ -40,7 +40,8 @@ def check_answers(history: History) -> Verdict:
         tuple(
             op
             for op in history.ops
-            if op.invoked >= history.last_reads_from > 0 and isinstance(op.call, Read | Txn)
+            if op.invoked >= history.last_reads_from > 0
+            and isinstance(op.call, Read | Txn | Dequeue)
         )
     )
     if last.ops and not any(isinstance(op.outcome, Ok) for op in last.ops):

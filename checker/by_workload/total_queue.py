@@ -2,7 +2,7 @@
 
 An acknowledged element that never came out counts as lost, so the history must drain the queue at
 its end.  The exception is a Hearsay run that ended before a queue was drained: that queue is not
-checked for losses.
+checked for losses, and if no queue was, the verdict is inconclusive.
 """
 
 from __future__ import annotations
@@ -14,15 +14,16 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.origins import Terms, without_origin
-from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import how_often
+from hearsay.histories.quantities import format_count, how_often
 from hearsay.histories.values import identity
 
 _TERMS: Final = Terms.alike("Jepsen, total-queue", "enqueued", "unexpected-element")
+_UNDRAINED: Final = "elements whose queue was not drained"
 
 
 @dataclass(slots=True)
@@ -64,11 +65,12 @@ class TotalQueueChecker:
         found: list[Anomaly] = []
         tally = Tally("elements taken")
         recovered = duplicated = lost = acknowledged = 0
-        for key, part in history.by_key().items():
+        queues = history.by_key()
+        for key, part in queues.items():
             elements, open_takes, was_asked = _elements(part, tally)
             missing = sum(element.missing for element in elements.values())
             if history.last_reads_from and not _is_drained(part):
-                tally.left_out["elements whose queue was not drained"] += missing
+                tally.left_out[_UNDRAINED] += missing
                 missing = 0
             elif not was_asked:
                 tally.left_out["elements of queues on which no dequeue succeeded"] += missing
@@ -93,6 +95,10 @@ class TotalQueueChecker:
                     came_out = f"came out only {how_often(taken)}" if taken else "never came out"
                     text = f"was put into {{queue}} {how_often(element.certain)}, but {came_out}"
                     found.append(_anomaly("lost-element", key, element, text))
+        unseen = tally.left_out.get(_UNDRAINED, 0)
+        if unseen and not found and not any(map(_is_drained, queues.values())):
+            detail = f"no queue was drained, so {format_count(unseen, 'element')} may be lost"
+            return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
         note = (
             f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
         )

@@ -325,6 +325,22 @@ def test_an_element_may_come_out_twice_where_nobody_promised_otherwise() -> None
     assert verdict.note.endswith("1 duplicated")
 
 
+@pytest.mark.parametrize(
+    ("last", "expected"),
+    [
+        ("dequeue q: failed (hangs) [6, 7]", Inconclusive),
+        ("dequeue q -> 2 [6, 7]\n0: dequeue q: failed (hangs) [8, 9]", Valid),
+        ("dequeue q -> nil [6, 7]", Invalid),
+    ],
+)
+def test_a_run_that_drains_no_queue_cannot_vouch_for_what_is_inside(
+    last: str, expected: type
+) -> None:
+    begun = "0: enqueue q 1 [0, 1]\n0: enqueue q 2 [2, 3]\n0: dequeue q -> 1 [4, 5]"
+    run = replace(parse_history(f"{begun}\n0: {last}"), last_reads_from=Nanos(6))
+    assert isinstance(TotalQueueChecker().check(run, Budget()), expected)
+
+
 def test_the_wrong_snapshot_of_a_bank_is_shown_beside_the_last_right_one() -> None:
     verdict = judged("bank", GOOD["bank"] + "\n1: txn { read a; read b } -> 7 | 2 [10, 11]")
     assert isinstance(verdict, Invalid)

@@ -29,6 +29,7 @@ DRIVERS = {
 }
 PACKAGES = {
     "etcd": "etcd-server",
+    "etcd_lease": "etcd-server",
     "etcd_lock": "etcd-server",
     "galera": "mariadb-server",
     "mariadb": "mariadb-server",
