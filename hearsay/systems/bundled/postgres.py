@@ -107,7 +107,8 @@ class Postgres(System):
     user = "postgres"  # PostgreSQL refuses to run as root.
     target_files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
-    refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
+    # Serialization failures and deadlocks were rolled back.
+    refusals: Sequence[str | type[Exception]] = ("40001", "40P01")
     default_nodes = 1
     cluster_sizes: Sequence[int] = (1, 2)
     variants = {"isolation": ("repeatable-read",)}

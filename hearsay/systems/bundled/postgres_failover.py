@@ -9,12 +9,16 @@ one failover in a run, as nobody makes a new replica.
 
 import socket
 from collections.abc import Sequence
+from contextlib import suppress
 from threading import Event, Thread
 
-from hearsay import Node
+import psycopg
+
+from hearsay import Call, Node, Outcome
 from hearsay.systems.bundled import postgres
 
 HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
+PROMOTE = "select case when pg_is_in_recovery() then pg_promote() else true end"
 
 
 def answers(address: str) -> bool:
@@ -27,7 +31,24 @@ def answers(address: str) -> bool:
         return False
 
 
+class Deposed(Exception):
+    """The client's primary was replaced, so the client must connect anew."""
+
+
+class Client(postgres.Client):
+    def __init__(self, node: Node, system: "PostgresWithFailover") -> None:
+        self.node, self.system = node, system
+        super().__init__(node, system.primary_of(node), system.isolation, system.reads)
+
+    def call(self, call: Call) -> Outcome:
+        # Nobody fences the old primary, which would answer reads with old data for ever.
+        if self.system.primary_of(self.node) != self.node.address_of(self.primary):
+            raise Deposed(f"{self.primary} is no longer the primary")
+        return super().call(call)
+
+
 class PostgresWithFailover(postgres.Postgres):
+    refusals = (*postgres.Postgres.refusals, Deposed)
     default_nodes = 2
     cluster_sizes = (2,)
 
@@ -35,13 +56,11 @@ class PostgresWithFailover(postgres.Postgres):
 
     has_failed_over = False
 
-    @property
-    def promises(self) -> str:
-        # Nobody fences the old primary, so the clients that stay with it read old data.
-        return super().promises.removeprefix("strong-")
-
     def primary_of(self, node: Node) -> str:
         return node.address_of(list(node.members)[self.has_failed_over])
+
+    def connect(self, node: Node) -> Client:
+        return Client(node, self)
 
     def leader(self, nodes: Sequence[Node]) -> Node:
         return nodes[self.has_failed_over]
@@ -58,13 +77,14 @@ class PostgresWithFailover(postgres.Postgres):
         self.watcher.start()
 
     def watch(self, primary: Node, replica: Node) -> None:
-        own, link = f"{replica.host}:{replica.port()}", replica.peers[primary.name]
-        while not self.ended.wait(0.2):
-            if not answers(link) and answers(own):
-                with postgres.open_connection(own) as connection:
-                    connection.execute("select pg_promote()")
-                self.has_failed_over = True
-                break
+        is_decided = False
+        while not (self.has_failed_over or self.ended.wait(0.2)):
+            with suppress(psycopg.Error):  # The replica may be down, or die while it is promoted.
+                if is_decided:
+                    self.has_failed_over = postgres.ask(replica, PROMOTE)
+                elif not answers(replica.peers[primary.name]):
+                    # On a busy machine, the primary may seem gone before the table has arrived.
+                    is_decided = postgres.ask(replica, "select to_regclass('kv') is not null")
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         return None if self.has_failed_over else super().unsettled(nodes)
