@@ -60,6 +60,7 @@ class Galera(mariadb.MariaDB):
     refusals = (*mariadb.MariaDB.refusals, 1047)  # The node is not in the primary component.
     log_alarms = (*mariadb.MariaDB.log_alarms, "Inconsistency detected")
     restarts_after = (r"mariadbd: Terminated\.", "SST failed")  # A joiner has lost its donor.
+    default_workload = "set-full"  # It shows both stale reads and lost commits.
     # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
     default_options = {"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}}
     start_timeout_s = 90  # One node after another gets its first copy of the data.
