@@ -122,8 +122,7 @@ class Client(Gateway):
                 return Ok((self.read(key),))
             case Write(key=key, value=value):
                 self.written[key] = value
-                self.commit()
-                return Ok()
+                return Ok() if self.commit() else CONFLICT
             case Txn(micro=(Poll(key=log, start=start),)):
                 return Ok((self.watch(log, start or 1),))
             case Txn(micro=(Send(key=log), *_) as sends):
