@@ -46,15 +46,15 @@ def open_connection(address: str, isolation: str = "read-committed") -> Any:
     return connection
 
 
-def ask(node: Node, statement: str, *arguments: object) -> Any:
+def ask(node: Node, statement: str, *arguments: object, seconds: int = 3) -> Any:
     """Execute one statement at this very node; return its first value, if it has one."""
     with psycopg.connect(
         host=node.host,
         port=node.port(),
         user="postgres",
         autocommit=True,
-        connect_timeout=3,
-        options="-c statement_timeout=3s",
+        connect_timeout=seconds,
+        options=f"-c statement_timeout={seconds}s",
     ) as connection:
         cursor = connection.execute(statement, arguments)
         return cursor.fetchall()[0][0] if cursor.description else None
@@ -180,7 +180,8 @@ class Postgres(System):
         ask(node, "select 1")
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        ask(nodes[0], "create table kv (k text primary key, number bigint, list bigint[])")
+        table = "kv (k text primary key, number bigint, list bigint[])"
+        ask(nodes[0], f"create table {table}", seconds=20)
 
     def leader(self, nodes: Sequence[Node]) -> Node:
         return nodes[0]

@@ -72,8 +72,8 @@ class PostgresWithFailover(postgres.Postgres):
             raise ValueError("there must be a primary and one replica: use --nodes 2")
         super().setup(nodes)
         if self.synchronous:
-            postgres.ask(nodes[0], "alter system set synchronous_standby_names = '*'")
-            postgres.ask(nodes[0], "select pg_reload_conf()")
+            postgres.ask(nodes[0], "alter system set synchronous_standby_names = '*'", seconds=20)
+            postgres.ask(nodes[0], "select pg_reload_conf()", seconds=20)
         self.watcher.start()
 
     def watch(self, primary: Node, replica: Node) -> None:
