@@ -23,13 +23,15 @@ class Openers:
     """Identifies the node that opened a connection.
 
     It looks for the process that holds the connection's other end. Listing the processes of all
-    nodes takes milliseconds, so that list is cached.
+    nodes takes milliseconds, and so does listing their sockets, so both lists are cached.  If each
+    connection of a burst took that long, nodes would time out and connect again, without end.
     """
 
     def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
         """Store ``roots``, a callback that maps each running node to its top process's PID."""
         self._roots = roots
         self._known: dict[tree.TreeProcess, str] = {}
+        self._owners: dict[int, str] = {}
 
     def __call__(self, accepted: socket.socket) -> str | None:
         """Return the node that opened a loopback connection, or ``None`` if no node did.
@@ -39,7 +41,7 @@ class Openers:
         inode = _inode_of_other_end(accepted)
         if inode is None:
             return None
-        found = self._owner(inode)
+        found = self._owners.get(inode) or self._owner(inode)
         if found is None and inode not in sockets_of(os.getpid()):
             self._known = {
                 member: node for node, root in self._roots().items() for member in tree.living(root)
@@ -48,10 +50,11 @@ class Openers:
         return found
 
     def _owner(self, inode: int) -> str | None:
+        self._owners = {}
         for member, node in self._known.items():
-            if inode in sockets_of(member.pid) and tree.lives(member):
-                return node
-        return None
+            if (inodes := sockets_of(member.pid)) and tree.lives(member):
+                self._owners |= dict.fromkeys(inodes, node)
+        return self._owners.get(inode)
 
 
 def _inode_of_other_end(accepted: socket.socket) -> int | None:

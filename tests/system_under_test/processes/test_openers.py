@@ -45,3 +45,22 @@ def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
                 process.stdin.close()
         for each in accepted:
             each.close()
+
+
+def test_one_look_at_a_node_serves_a_burst_of_connections(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        dial = f"socket.create_connection({server.getsockname()})"
+        command = [
+            sys.executable,
+            "-c",
+            f"import socket, sys; _ = {dial}, {dial}; sys.stdin.read()",
+        ]
+        with (
+            subprocess.Popen(command, stdin=subprocess.PIPE) as node,
+            server.accept()[0] as first,
+            server.accept()[0] as second,
+        ):
+            openers = Openers(lambda: {"n0": node.pid})
+            assert openers(first) == "n0"
+            monkeypatch.setattr(f"{Openers.__module__}.sockets_of", lambda _: set())
+            assert openers(second) == "n0"
