@@ -9,6 +9,7 @@ from pkgutil import resolve_name
 
 import pytest
 
+from hearsay.cli.waiting import EXPLAINING
 from hearsay.runs.resolve import READS
 from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -45,20 +46,20 @@ def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> Non
     journal = tmp_path / "runs" / "latest" / "journal.jsonl"
     for command, code in (run, 1), (("check", journal), 1), (("log", "latest"), 0):
         done = refusing(*command, cwd=tmp_path)
-        assert (done.returncode, done.stderr) == (code, ""), done
+        assert (done.returncode, done.stderr.replace(EXPLAINING, "").strip()) == (code, ""), done
 
 
 @pytest.mark.deep
 def test_users_campaign_needs_no_built_in_cluster(tmp_path: Path) -> None:
     (tmp_path / "mine.toml").write_text(
-        f'[budget]\nreruns = 0\n[[matrix]]\nworld = "live"\nsystem = "{STORE}"\n'
-        'faults = "none"\ntime = 1\nseeds = "1"\n'
+        '[budget]\nreruns = 0\nshrink_seconds = 4\n[[matrix]]\nworld = "live"\n'
+        f'system = "{STORE}"\nfaults = "none"\ntime = 1\nseeds = "1"\n'
     )
     done = refusing("campaign", "mine.toml", "--jobs", "1", cwd=tmp_path)
     assert done.returncode == 1, done
     assert "imported" not in done.stderr
     (records,) = tmp_path.glob("runs/campaigns/mine/2*/records.jsonl")
-    assert "only the built-in cluster can be simulated" in records.read_text()
+    assert '"type":"Shrunk"' in records.read_text()
 
 
 def test_import_of_the_built_in_cluster_is_noticed(tmp_path: Path) -> None:

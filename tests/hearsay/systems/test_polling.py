@@ -115,10 +115,9 @@ async def test_status_generator_lasts_until_an_error_or_the_end_of_the_node(is_a
     async with polled(status=awaited if is_async else plain) as cluster:
         await until(lambda: len(terms("n0")) == len(terms("n1")) == 4)
         assert (terms("n0"), terms("n1")) == ([0, 1, 0, 1], [0, 1, 2, 3])
-        assert "n1" not in closed
+        assert (opened.count("n1"), closed.count("n1")) == (1, 0)
         cluster.polling.end("n1")
         await until(lambda: "n1" in closed)
-    assert opened.count("n1") == 1
 
 
 async def test_hanging_node_holds_up_nobody_and_only_a_few_threads(
