@@ -215,3 +215,10 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
         f"register/{one.path.name}" for one in (spoken_of, foreign)
     }
     assert RunStore(tmp_path).find(foreign.path.name) == foreign
+
+
+def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
+    failed = stored(tmp_path, RunOptions(seed=3), None)
+    error = ran(0, "environment", sentence=f"n0 was not ready; see {failed.path}/server.log")
+    assert sweep(tmp_path, "nightly/1", findings(error)) == 0
+    assert sweep(tmp_path, "nightly/1", findings()) == 1
