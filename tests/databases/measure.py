@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -87,7 +87,12 @@ def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) 
             while not is_found and process.returncode is None:
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(1)
-                is_found = first_shown(finding.found, store, finding.under) is not None
+                # When it is interrupted, a campaign deletes the runs that it has not recorded.
+                is_found = any(
+                    first_shown(finding.found, store, finding.under, ran["run"]) is not None
+                    for ran in _runs(store)
+                    if ran["run"]
+                )
             search = Search(is_found=is_found, seconds=round(monotonic_seconds() - start))
         if is_found or _verdicts(store):
             _note(finding.row, search, write=write)
@@ -144,13 +149,17 @@ def _campaign(
             process.send_signal(signal.SIGINT)
 
 
-def _verdicts(store: Path) -> dict[str, int]:
-    """Count a campaign's runs by their verdict, without repetitions and shrinking."""
+def _runs(store: Path) -> list[dict[str, Any]]:
+    """Return the records of a campaign's runs so far, without repetitions and shrinking."""
     files = store.glob("campaigns/*/*/records.jsonl")
-    records = [json.loads(line) for file in files for line in file.read_bytes().splitlines()]
-    if not records:
+    whole_lines = (line for file in files for line in file.read_bytes().split(b"\n")[:-1])
+    return [one for one in map(json.loads, whole_lines) if one["type"] == "Ran"]
+
+
+def _verdicts(store: Path) -> dict[str, int]:
+    if not (runs := _runs(store)):
         _log("    it made no run, so there is nothing to record")
-    return dict(Counter(one["verdict"] for one in records if one["type"] == "Ran").most_common())
+    return dict(Counter(ran["verdict"] for ran in runs).most_common())
 
 
 def _note(key: int | str, figures: Tries | Search | Hunted, *, write: bool) -> None:

@@ -115,13 +115,16 @@ def new_store(name: str) -> Path:
     return store
 
 
-def first_shown(found: str, store: Path, under: Collection[str] = ()) -> int | None:
+def first_shown(
+    found: str, store: Path, under: Collection[str] = (), runs: str = "*/*"
+) -> int | None:
     """Return the second of its run at which a violation in ``store`` first matched ``found``.
 
     With ``under``, only runs count that drew some of these kinds of faults, and no others.
+    ``runs`` is a glob for the runs to look at.
     """
     times = []
-    for file in store.glob("*/*/verdict.json"):
+    for file in store.glob(f"{runs}/verdict.json"):
         try:
             text = file.read_text(encoding="utf-8")
             if under and not set() < _drawn_kinds(file.parent) <= {*under}:
