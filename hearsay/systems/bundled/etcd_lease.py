@@ -104,6 +104,9 @@ class EtcdLease(etcd.Etcd):
     default_nodes = 1
     cluster_sizes = (1, 3)
 
+    def tolerates(self, kind: str) -> bool:
+        return kind not in ("clock", "skew", "strobe")  # No lease survives a wrong monotonic clock.
+
     def connect(self, node: Node) -> Client:
         return Client(node)
 
