@@ -64,4 +64,4 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: trials of ${{ matrix.systems }}
-          path: /tmp/hearsay-trials-0
+          path: /tmp/hearsay-trials-* # STORES in tests/databases/trial.py

@@ -41,3 +41,10 @@ def test_last_reads_that_are_all_in_vain_leave_the_run_unknown(ended: str) -> No
         " most frequent reason: no such table"
     )
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
+
+
+def test_last_dequeues_that_are_all_in_vain_leave_the_run_unknown() -> None:
+    text = "0: enqueue q 1 [1, 2]\n0: dequeue q -> 1 [3, 4]\n0: dequeue q: failed (hangs) [8, 9]"
+    history = parse_history(text)
+    assert isinstance(check_answers(replace(history, last_reads_from=Nanos(8))), Inconclusive)
+    assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
