@@ -54,7 +54,7 @@ PURE = (
 )
 NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
 """Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
-TEST_PACKAGES = ("gcc", "git", "libc6-dev", "libfaketime")
+TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that suffer faults in them."""
 TYPED = ("hearsay", "benchmarks", "examples")
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from hearsay.checker.raft.life import Steps, cluster_life, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.cluster.fault_effects import Effect, kinds_that
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -213,6 +213,10 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
             case FaultEnded(time=time, fault=number):
                 yield span(time)
                 held.pop(number, None)
+                since = time
+            case Note(time=time, stalled_ns=stalled) if stalled:  # No link carried anything.
+                yield span(began := max(since, time - stalled))
+                yield _Span(began, time, frozenset(), calm=False, transfers=False)
                 since = time
             case NodeDied(time=time, node=node):
                 yield span(time)

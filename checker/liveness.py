@@ -33,11 +33,14 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
     Invalid if a node died that nobody killed, if a node logged a forbidden line, if a node lost its
     data although no fault hit its disk, or if the healed cluster did not settle (agree on one
     leader and one log). In the last case the anomaly says which node waited for which, and how the
-    last elections went. Inconclusive if the run ended too early to tell.
+    last elections went. Inconclusive if the run ended too early to tell, or if Hearsay may have
+    caused the trouble itself.
     """
     seen = without_calls(events)
     deaths = [event for event in seen if isinstance(event, NodeDied)]
     settled = [event for event in seen if isinstance(event, Settled)]
+    doubts = [f"{_last_words(death)}; {death.excuse}" for death in deaths if death.excuse]
+    doubts += [f"{event.words}; {event.excuse}" for event in settled if event.excuse]
     anomalies = [
         Anomaly(
             kind="unexpected death",
@@ -49,6 +52,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             nodes=(death.node,),
         )
         for death in deaths
+        if not death.excuse
     ]
     anomalies += [
         Anomaly(
@@ -76,8 +80,10 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             nodes=_stuck(event),
         )
         for event in settled
-        if not event.settled
+        if not event.settled and not doubts
     ]
+    if doubts and not anomalies:
+        return Inconclusive(Cause.INCOMPLETE_EVIDENCE, doubts[0])
     if not settled and not anomalies:
         return Inconclusive(
             Cause.INCOMPLETE_EVIDENCE, "the run ended before the cluster could settle"

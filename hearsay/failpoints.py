@@ -1,6 +1,6 @@
 """The faults that ``System.impose`` and ``System.lift`` are given, by ``System.failpoints``.
 
-* "clock": ``Bumped``, ``Skewed``, ``Drifting`` and ``Strobing``; ``SteadyClock`` ends them all.
+* "clock": ``Drifting``; ``SteadyClock`` ends all drifts.  Hearsay itself makes the wall clock jump.
 * "disk": ``Full``, ``SlowToSync``, ``ReadOnly`` and ``FailingSync``.
 * "power": ``PowerLoss``.
 * "crash": ``CrashPoint``, at the ``Moment`` ``ANY``, ``PERSIST``, ``PERSISTED`` or ``SEND``.
@@ -12,18 +12,14 @@ these; ``msgspec.json.encode`` turns one into JSON.
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.failpoints import CrashPoint, Failpoint, PowerLoss, SteadyClock
 from hearsay.system_under_test.machine import (
-    Bumped,
     Drifting,
     FailingSync,
     Full,
     ReadOnly,
-    Skewed,
     SlowToSync,
-    Strobing,
 )
 
 __all__ = [
-    "Bumped",
     "CrashPoint",
     "Drifting",
     "FailingSync",
@@ -32,8 +28,6 @@ __all__ = [
     "Moment",
     "PowerLoss",
     "ReadOnly",
-    "Skewed",
     "SlowToSync",
     "SteadyClock",
-    "Strobing",
 ]

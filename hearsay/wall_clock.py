@@ -96,6 +96,15 @@ def spent_after(seconds: float) -> Callable[[], bool]:
     return lambda: cpu_seconds() >= end
 
 
+def loop_deadline(seconds: float) -> Callable[[], bool]:
+    """Like ``deadline_after``, by the clock of the running event loop; see ``live/run_loop.py``."""
+    import asyncio  # noqa: PLC0415  As in ``pause``.
+
+    now = asyncio.get_running_loop().time
+    end = now() + seconds
+    return lambda: now() >= end
+
+
 async def pause(seconds: float) -> None:
     """Sleep for ``seconds`` while other tasks run, for example between two polls."""
     import asyncio  # noqa: PLC0415  It takes long to load, and judging does not need it.

@@ -1,12 +1,13 @@
 """The conditions that a fault can impose on one machine's clock or disk, as data.
 
 A condition is imposed and lifted again. Several may be active at the same time, and their effects
-combine.
+combine. In a live run a clock that jumps is the wall clock. A simulated node has only a monotonic
+clock, which jumps forward, and stands still instead of going back.
 """
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -16,22 +17,16 @@ from hearsay.system_under_test.names import Nanos
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
     """A clock that was set forward by ``offset_ns`` once, or back if that is negative.
 
-    A monotonic clock that is set back stands still for that long. When the condition is
-    lifted, the clock continues from the time it shows.
+    When the condition is lifted, the clock continues from the time it shows.
     """
 
     offset_ns: int
 
 
-class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed", omit_defaults=True):
-    """A clock that is ahead by ``offset_ns``, or behind if that is negative, until this is lifted.
-
-    Lifting removes the offset. A monotonic clock that was ahead then stands still until the true
-    time catches up. With ``wall_only``, monotonic clocks stay right; failpoints never get that.
-    """
+class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
+    """A clock that is ahead by ``offset_ns``, or behind if negative, until this is lifted."""
 
     offset_ns: int
-    wall_only: bool = False
 
 
 class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
@@ -80,6 +75,5 @@ class FailingSync(Struct, frozen=True, tag_field="condition", tag="failing-sync"
 
 ClockCondition: TypeAlias = Bumped | Skewed | Drifting | Strobing
 DiskCondition: TypeAlias = Full | SlowToSync | ReadOnly | FailingSync
-CLOCK_CONDITIONS: Final = (Bumped, Skewed, Drifting, Strobing)
-"""The members of ``ClockCondition``, for ``isinstance``."""
-MachineCondition: TypeAlias = ClockCondition | DiskCondition
+MachineCondition: TypeAlias = Drifting | DiskCondition
+"""What a node can impose on itself. Its wall clock is always set from outside."""

@@ -45,7 +45,6 @@ from hearsay.systems.file import prepare, with_defaults
 from hearsay.systems.interface.settings import variants_of, with_settings
 from hearsay.systems.interface.steps import STEP_WORKLOADS
 from hearsay.systems.interface.system import System, knows_leader, overrides
-from hearsay.systems.preview import clock_means_of
 from hearsay.user_workloads import stock_name, workloads_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import options_of
@@ -247,7 +246,7 @@ def _tolerated(
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
     """Return the names in journals for each kind of fault to draw, and why not for each other."""
     nodes = node_names(options)
-    catalogue = catalogue_of(system, clock_means_of(system, nodes, options.workload))
+    catalogue = catalogue_of(system)
     suffered, kinds, reasons = catalogue.suffered(nodes), {}, {}
     for kind in catalogue.kinds:
         if kind not in suffered:

@@ -309,7 +309,7 @@ class Driver:
         return self._taken()
 
     def record_settling(
-        self, settled: bool, detail: str, now: Nanos, waits: tuple[Wait, ...] = ()
+        self, settled: bool, detail: str, now: Nanos, waits: tuple[Wait, ...] = (), excuse: str = ""
     ) -> tuple[Effect, ...]:
         """Record whether the nodes agreed on leader and log by the deadline (event ``Settled``).
 
@@ -326,23 +326,43 @@ class Driver:
                     detail=detail,
                     waits=waits,
                     last_reads_from=self._last_reads_from,
+                    excuse=excuse,
                 )
             )
             self._step_done = True
         return self._taken()
 
     def node_died(
-        self, node: str, status: str, last_lines: tuple[str, ...], now: Nanos
+        self, node: str, status: str, last_lines: tuple[str, ...], now: Nanos, excuse: str = ""
     ) -> tuple[Effect, ...]:
         """Note that a node's process ended unexpectedly."""
         self._advance(now)
-        self._journal(NodeDied(time=now, node=node, status=status, last_lines=last_lines))
+        self._journal(
+            NodeDied(time=now, node=node, status=status, last_lines=last_lines, excuse=excuse)
+        )
         return self._taken()
 
     def log_alarmed(self, node: str, line: str, pattern: str, now: Nanos) -> tuple[Effect, ...]:
         """Note that a node has logged a line that matches an alarm pattern."""
         self._advance(now)
         self._journal(LogAlarm(time=now, node=node, line=line, pattern=pattern))
+        return self._taken()
+
+    def record_stall(self, duration: int, now: Nanos) -> tuple[Effect, ...]:
+        """Put off all that is due by ``duration``: until ``now``, Hearsay itself did not run."""
+        self._advance(now)
+
+        def later(time: Nanos) -> Nanos:
+            return Nanos(min(time + duration, FOREVER))
+
+        self._start, self._phase_over = later(self._start), later(self._phase_over)
+        self._pending_ends = later(self._pending_ends)
+        self._undo_due = [(later(time), fault) for time, fault in self._undo_due]
+        waiting, self._in_flight = self._in_flight, CallsInFlight()
+        for process, it in waiting.items():
+            self._in_flight.add(process, CallInFlight(it.op, it.call, later(it.deadline)))
+        text = f"Hearsay did not run for {duration / 1e9:.1f} s; that counts against no deadline"
+        self._journal(Note(time=now, text=text, stalled_ns=duration))
         return self._taken()
 
     def interrupt(self, reason: str, now: Nanos) -> tuple[Effect, ...]:

@@ -24,6 +24,7 @@ from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.invariants import judge_invariants
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.shortfalls import shortfalls
+from hearsay.judging.stalls import despite_stalls
 from hearsay.judging.traces import UNDECIDED, traces_of_run
 from hearsay.runs.record import RunRecord
 from hearsay.runs.resolve import workload_of
@@ -91,13 +92,19 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     warnings += [*written.warnings, *shortfalls(record, besides_calls, history)]
     # This check takes linear time, so it comes before the searches that may use up the budget.
     invariants = judge_invariants(run, besides_calls, written, budget)
-    verdicts = judge_all({each.name: each for each in checkers}, history, budget)
+    named = {each.name: each for each in checkers}
+    verdicts = despite_stalls(lambda it: judge_all(named, it, budget), history, besides_calls)
     checks = checks_of_journal(besides_calls, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= invariants
     limits = limits_of(chosen, record.options.workload_options)
-    figures = figures_of(history, chosen, limits, read_counts(run.messages))
-    verdicts |= judge_limits(limits, figures, history)
+    measure = partial(figures_of, chosen=chosen, limits=limits, counts=read_counts(run.messages))
+    figures = measure(history)
+    verdicts |= despite_stalls(
+        lambda it: judge_limits(limits, figures if it is history else measure(it), it),
+        history,
+        besides_calls,
+    )
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():

@@ -32,6 +32,7 @@ from hearsay.live.compiling import compiling, samples_for
 from hearsay.live.executor import Watcher
 from hearsay.live.on_hosts import run_isolated
 from hearsay.live.run import run_live
+from hearsay.live.run_loop import run_in_loop
 from hearsay.loading import name_of, naming
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.schedule import Schedule
@@ -230,7 +231,7 @@ def _complete(work: Coroutine[Any, Any, Answer]) -> Answer:
         return _complete_in_thread(work)
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
     try:
-        return asyncio.run(work)
+        return run_in_loop(work)
     finally:
         # The run handles these signals, and its loop leaves Python's defaults behind.
         for number, handler in handlers.items():
@@ -246,7 +247,7 @@ def _complete_in_thread(work: Coroutine[Any, Any, Answer]) -> Answer:
         return await started.result()
 
     with ThreadPoolExecutor(1, "hearsay run") as pool:
-        done = pool.submit(asyncio.run, main())
+        done = pool.submit(run_in_loop, main())
         try:
             return done.result()
         finally:

@@ -16,6 +16,7 @@ from typing import Final, Self
 
 from msgspec import structs
 
+from hearsay import mounts
 from hearsay.driver.planning import fitting_schedule, node_names
 from hearsay.errors import EnvironmentFailure, HearsayError
 from hearsay.exit_codes import ExitCode
@@ -298,7 +299,7 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
     else:
         outcome = replace(_outcome_of(made, anomaly), seconds=monotonic_seconds() - began)
     if outcome.run is None:
-        shutil.rmtree(store.root, ignore_errors=True)
+        mounts.remove(store.root)
     return outcome
 
 
@@ -340,7 +341,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
     # A folder is locked before anything is put into it.
     for left in {path.parent for path in store.root.glob(f"{_SCRATCH}*/*")}:
         with suppress(OSError), _lock(left):
-            shutil.rmtree(left)
+            mounts.remove(left)
     with writing(store.root):
         store.make_folder(store.root)
         scratch = Path(tempfile.mkdtemp(prefix=_SCRATCH, dir=store.root)).resolve()
@@ -349,7 +350,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
         with _lock(scratch):
             yield scratch
     finally:
-        shutil.rmtree(scratch, ignore_errors=True)
+        mounts.remove(scratch)
 
 
 @contextmanager

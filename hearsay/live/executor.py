@@ -28,14 +28,16 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.errors import EnvironmentFailure
-from hearsay.histories.call import Call, Outcome
+from hearsay.histories.call import Call, Ok, Outcome, Txn
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
+from hearsay.live.run_loop import stalled_ns
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Occurrence
+from hearsay.system_under_test.names import NodeId
 from hearsay.systems.base import OperationClient, RunningSystem
-from hearsay.wall_clock import RunClock
+from hearsay.wall_clock import RunClock, monotonic_ns
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
@@ -90,6 +92,7 @@ class LiveRun:
         self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
         self._input = asyncio.Event()
         self._wait_until = Nanos(0)
+        self._stalled_ns = stalled_ns()
         self._failure: BaseException | None = None
         self._problem: str | None = None
         self._interrupts: set[str] = set()
@@ -152,7 +155,7 @@ class LiveRun:
 
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
-        effects: list[Effect] = []
+        effects = self._allow_for_stalls()
         completions, self._completions = sorted(self._completions), []
         for at_ns, process, outcome in completions:
             ended = Nanos(at_ns - self._clock.began_at)
@@ -162,6 +165,12 @@ class LiveRun:
             effects += (*due, last)
             if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
                 return effects
+
+    def _allow_for_stalls(self) -> list[Effect]:
+        known, self._stalled_ns = self._stalled_ns, stalled_ns()
+        if self._stalled_ns == known:
+            return []
+        return [*self._driver.record_stall(self._stalled_ns - known, self._clock.now())]
 
     def _obey(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""
@@ -191,8 +200,9 @@ class LiveRun:
                 case _:
                     assert_never(effect)
         self._journal.write(*events)
+        sent_ns = monotonic_ns()
         for process, call in calls.items():
-            self._clients[process].send(call, partial(self._complete, process))
+            self._clients[process].send(call, partial(self._complete, process, call, sent_ns))
         for event in events:
             self.watcher.saw(event)
 
@@ -225,7 +235,13 @@ class LiveRun:
 
     # --- calls -----------------------------------------------------------------
 
-    def _complete(self, process: ProcessId, outcome: Outcome, at_ns: int) -> None:
+    def _complete(
+        self, process: ProcessId, call: Call, sent_ns: int, outcome: Outcome, at_ns: int
+    ) -> None:
+        # Of a transaction, only the steps that change something have no answer.
+        steps = len(call.micro) if type(call) is Txn else 1
+        if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
+            self._system.acknowledged(NodeId(self._clients[process].asked), sent_ns)
         self._completions.append((at_ns, process, outcome))
         self._input.set()
 
@@ -254,9 +270,11 @@ class LiveRun:
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
                 settled, detail, who = await self._system.settle(seconds)
-                self._tell(self._driver.record_settling(settled, detail, now(), who))
+                excuse = "" if settled else self._system.excuse(*self._system.nodes)
+                self._tell(self._driver.record_settling(settled, detail, now(), who, excuse))
             case _:
                 assert_never(step)
 
     def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
-        self._tell(self._driver.node_died(node, status, last_lines, self._clock.now()))
+        excuse = self._system.excuse(NodeId(node))
+        self._tell(self._driver.node_died(node, status, last_lines, self._clock.now(), excuse))

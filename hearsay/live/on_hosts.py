@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +12,7 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event
 from hearsay.histories.op import Nanos
 from hearsay.live.executor import Watcher
+from hearsay.live.run_loop import run_in_loop
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.hosts.isolation import Tell, isolated
 
@@ -33,7 +33,7 @@ def run_isolated(
         # Programs name shared memory after process IDs, which are the same in parallel runs.
         if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
             linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
-        return asyncio.run(live(_Reporter(tell)))
+        return run_in_loop(live(_Reporter(tell)))
 
     def hear(news: bytes | tuple[Phase, Nanos]) -> None:
         if isinstance(news, bytes):

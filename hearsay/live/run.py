@@ -32,7 +32,7 @@ from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.seal import seal
 from hearsay.runs.store import RunDirectory
 from hearsay.seeds import derive
-from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.processes.errors import LiveError, SideEffect
 from hearsay.systems.file import on_network
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System, overrides
@@ -100,8 +100,6 @@ async def run_live(
     try:
         running = _system(options, chosen, schedule, run, system, clock=clock)
         ports.callback(running.release_ports)
-        running.guarded.shapes = shapes_of(chosen.answers)
-        running.polling.on_poll = partial(append_poll, run.polls)
         running.polling.next_fault = driver.next_fault
         check_supported((step.fault for step in schedule.steps), running)
         with (
@@ -135,6 +133,8 @@ async def run_live(
                 complaints = running.polling.complaints()
                 journal.write(*(Note(time=clock.now(), text=each) for each in complaints))
         running.guarded.check()
+    except SideEffect as error:
+        return Incomplete(str(error), ExitCode.INCONCLUSIVE)
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
     except NeedsHosts as error:
@@ -196,7 +196,7 @@ def _system(
     *,
     clock: RunClock,
 ) -> SystemRunner:
-    return SystemRunner(
+    running = SystemRunner(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,
@@ -206,6 +206,9 @@ def _system(
         concurrency=options.concurrency,
         messages=run.messages,
     )
+    running.guarded.shapes = shapes_of(chosen.answers)
+    running.polling.on_poll = partial(append_poll, run.polls)
+    return running
 
 
 def _allow_many_connections() -> None:

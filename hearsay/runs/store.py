@@ -24,6 +24,7 @@ from typing import Final
 
 import msgspec
 
+from hearsay import mounts
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.files import read_json, replace_file
@@ -152,11 +153,7 @@ class RunDirectory:
     def drop_data(self) -> None:
         """Delete what the nodes of a user's system have written, but no log and nothing linked."""
         for node in _entries(self.nodes):
-            for entry in _entries(node):
-                if _is_folder(entry):
-                    shutil.rmtree(entry, ignore_errors=True)
-                elif entry.suffix != ".log":
-                    entry.unlink(missing_ok=True)
+            mounts.empty(node, but=list(node.glob("*.log")))
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
@@ -239,7 +236,7 @@ class RunStore:
             self.make_folder(parent)
             place = make_unique(parent, run.path.name).resolve()
             shutil.copytree(run.path, place, symlinks=True, dirs_exist_ok=True)
-            shutil.rmtree(run.path)
+            mounts.remove(run.path)
         except OSError as error:
             raise EnvironmentFailure(
                 f"cannot move {run.path} into {self.root}: {error.strerror}"
@@ -257,7 +254,7 @@ class RunStore:
         """
         if not run.is_ours():
             return
-        shutil.rmtree(run.path, ignore_errors=True)
+        mounts.remove(run.path)
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
             if link.is_symlink() and not link.exists():

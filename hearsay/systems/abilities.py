@@ -16,6 +16,7 @@ from hearsay.nemesis.fault import (
     Fault,
     FlappingPrimary,
     HealAll,
+    TearLog,
 )
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.clock import sets_only_wall_clock
@@ -41,7 +42,7 @@ from hearsay.system_under_test.control import (
     Transferable,
 )
 from hearsay.system_under_test.names import SECOND
-from hearsay.systems.faults.clock_means import CLOCK_MEANS
+from hearsay.systems.faults.leased_time import CLOCK_MEANS
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
@@ -71,16 +72,14 @@ _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
 
 
-def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
+def catalogue_of(system: System) -> Catalogue:
     """Return the kinds of faults of ``system``: the stock kinds that it can suffer, and its own.
-
-    Whoever knows its program can name the means for its ``clocks`` more exactly.
 
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
     lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
-    table = _means(system, clocks)
+    table = _means(system)
     at_calls = "crash" not in system.failpoints
 
     def means(fault: Fault) -> Means:
@@ -95,7 +94,7 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
         if why is None and isinstance(fault, CrashAt):
             why = fault.why_unknown(at_calls=at_calls)
         if sets_only_wall_clock(fault) and "clock" in system.failpoints:
-            why = "has failpoints for clocks, and those cannot set only the wall clock"
+            why = "has failpoints for clocks; use skew, which in a live run sets the wall clock"
         return f"{type(system).__name__} {why}" if why else trial(means(fault))
 
     def is_routine(fault: Fault) -> bool:
@@ -129,17 +128,18 @@ def catalogue_of(system: System, clocks: Means = CLOCK_MEANS) -> Catalogue:
     return catalogue
 
 
-def _means(system: System, clocks: Means) -> Mapping[type, Means]:
+def _means(system: System) -> Mapping[type, Means]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
     signals = Means("signals")
     carrier = Means("a router" if isinstance(system.messages, MaelstromNetwork) else "proxies")
     table: dict[type, Means] = {
         Reconfigurable: _METHODS,
-        Skewable: clocks,
+        Skewable: CLOCK_MEANS,
         Powered: SUPERVISOR,
         Fillable: SUPERVISOR,
         DiskFaulty: SUPERVISOR,
         Crashable: SUPERVISOR,
+        TearLog: _METHODS if overrides(system, "damage") else SUPERVISOR,
         Damageable: Means("changing files"),
         LinkFault: _SWITCH if system.network == "hosts" else carrier,
         Terminable: signals,

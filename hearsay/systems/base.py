@@ -10,6 +10,7 @@ from hearsay.histories.call import Call, Outcome
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.control import SystemUnderTest
+from hearsay.system_under_test.names import NodeId
 
 DeathWatch = Callable[[str, str, tuple[str, ...]], None]
 """A callback for a node's death: ``(node name, exit description, last log lines)``.
@@ -68,6 +69,12 @@ class RunningSystem(SystemUnderTest, Protocol):
 
     def client(self, process: ProcessId, contact: int) -> OperationClient:
         """Return a new client for ``process``; it asks node number ``contact`` first."""
+
+    def acknowledged(self, node: NodeId, sent_ns: int) -> None:
+        """Note that ``node`` has acknowledged a change that was sent at this ``monotonic_ns``."""
+
+    def excuse(self, *nodes: NodeId) -> str:
+        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
 
     async def unreachable(self) -> str | None:
         """Describe a network link that does not work, or return ``None`` if all links work."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import pwd
 import shutil
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -24,7 +24,6 @@ TRACE: Final = "HEARSAY_TRACE"
 
 def process_of(
     node: Node,
-    environment: Mapping[str, str],
     on_death: Callable[[Death], None],
     supervisor: Supervisor | None = None,
 ) -> ChildProcess:
@@ -32,7 +31,7 @@ def process_of(
     options = {
         "listens": f"{node.host}:{node.port()}",
         "directory": str(node.directory),
-        "environment": json.dumps({**environment, TRACE: str(node.trace)}),
+        "environment": json.dumps({TRACE: str(node.trace)}),
         **({} if node.user is None else {"user": node.user}),
     }
     inherited = []

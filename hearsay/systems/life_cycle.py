@@ -18,7 +18,6 @@ from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, P
 from hearsay.system_under_test.processes.ports import takes_datagrams
 from hearsay.systems.base import DeathWatch, all_of
 from hearsay.systems.events import EventWatch
-from hearsay.systems.faults.clocks import starting
 from hearsay.systems.faults.machines import Machines
 from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.faults.operator import Operator
@@ -28,7 +27,7 @@ from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.launching import require_launched
 from hearsay.systems.links import Linked
 from hearsay.systems.polling import Polling
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.wall_clock import loop_deadline, pause
 
 POLL_INTERVAL_S: Final = 0.1
 CONNECT_MAX_S: Final = 2.0
@@ -95,7 +94,7 @@ class LifeCycle(Linked, Machines, Operator):
         Raises:
             OutOfControl: The port stays open, so the kill has not really ended the node.
         """
-        over = deadline_after(SILENCE_MAX_S)
+        over = loop_deadline(SILENCE_MAX_S)
         at, runs_elsewhere = self._members[node].node, self._members[node].process is None
         while await self._unconnected(node) is None:
             if runs_elsewhere and await _hangs_up(at):
@@ -132,12 +131,9 @@ class LifeCycle(Linked, Machines, Operator):
 
         Raises:
             ProcessFailed: A node does not start.
-            UnsupportedFault: The clocks of a node cannot be made wrong, as a fault needs.
         """
         has_crashed = any(node in self._crashes and not self._runs(node) for node in nodes)
-        clocks = {node: self._clocks[node] for node in nodes if node in self._clocks}
-        async with starting(clocks, self._first_processes, is_first=not self._is_set_up):
-            await self._start_side_by_side(nodes)
+        await self._start_side_by_side(nodes)
         if self._is_set_up and len(self.nodes) == 1:
             recovery = self._await_recovery(self.nodes[0], keeps_clients_out=has_crashed)
             await self._unless_hurried(recovery)
@@ -149,7 +145,7 @@ class LifeCycle(Linked, Machines, Operator):
         """
         if keeps_clients_out:
             self._serving.discard(node)
-        over = deadline_after(RECOVERY_MAX_S)
+        over = loop_deadline(RECOVERY_MAX_S)
         try:
             while self._runs(node) and await self._unready(node) and not over():
                 await pause(POLL_INTERVAL_S)
@@ -234,7 +230,9 @@ class LifeCycle(Linked, Machines, Operator):
             problem, *lines = str(failure).splitlines()
             require_launched(node, lines)
             if self._had_disk_error(node):
-                return  # It is started again when its disk is repaired.
+                if not self._disks[node].conditions:  # Otherwise the repair starts it again.
+                    await self._start(node)
+                return
             if isinstance(failure, NotReady) and member.process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
             if self.on_death is not None:
@@ -268,6 +266,10 @@ class LifeCycle(Linked, Machines, Operator):
         if member.process is not None:
             member.process.start_timeout_s = seconds
         await member.start()
+        if was_down and node in self._supervisors:
+            self._supervisors[node].forget_side_effect()  # It has started all the same.
+        if was_down and node in self._supplies:
+            self._supplies[node].serve()
         self.polling.begin(member)
         if member.process is None:
             if was_down:
@@ -282,9 +284,12 @@ class LifeCycle(Linked, Machines, Operator):
         require_launched(death.name, death.last_log_lines)
         if self._has_refused(death) or self._has_departed(death.name):
             return
-        if self._had_disk_error(death.name):
-            return
         node, farewell = NodeId(death.name), "\n".join(death.last_log_lines)
+        if self._had_disk_error(node):
+            if self.on_death is not None and not self._disks[node].conditions:
+                self._tell(node, f"{node} {death.cause} after an injected disk error")
+                self._starting[node] = asyncio.create_task(self._start(node))
+            return
         is_meant = any(re.search(it, farewell) for it in self.guarded.system.restarts_after)
         if self.on_death is None:
             self._early_death = self._early_death or death
@@ -299,7 +304,7 @@ class LifeCycle(Linked, Machines, Operator):
         self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
     ) -> None:
         """Wait for ``obstacle(node)`` to be ``None``; raise ``NotReady`` after ``seconds``."""
-        over = deadline_after(seconds)
+        over = loop_deadline(seconds)
         while (problem := await obstacle(node)) is not None:
             self._require_no_early_death()
             self.guarded.check()

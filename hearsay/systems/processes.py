@@ -23,6 +23,7 @@ from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
+from hearsay.system_under_test.processes.errors import ProcessFailed, SideEffect
 from hearsay.systems.base import OperationClient, all_of
 from hearsay.systems.bypasses import Bypasses
 from hearsay.systems.client import Connections, RoutedClient
@@ -49,7 +50,7 @@ from hearsay.systems.polling import Polling
 from hearsay.systems.roles import nodes_by_role
 from hearsay.systems.trace_file import trace_file
 from hearsay.systems.user_code import logging_to
-from hearsay.wall_clock import RunClock, deadline_after, pause
+from hearsay.wall_clock import RunClock, loop_deadline, pause
 from hearsay.workloads.client_options import Contact
 
 LOOK_INTERVAL_S: Final = 0.25
@@ -133,7 +134,7 @@ class SystemRunner(LifeCycle):
         self._views = NodeViews(self._network, system, self.nodes, directory, workload)
         self._clocks = {}
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
-        self.logs: Final = LogFollower(logs)
+        self.logs = LogFollower(logs)
         self.polling = Polling(self.guarded, clock.now)
         self.events = EventWatch(
             directory, self.logs, self.leader, lambda name: name in self.nodes and self._runs(name)
@@ -173,8 +174,11 @@ class SystemRunner(LifeCycle):
             self._watch(self._catch_up_with_syncs)
             if self._contacts.policy is Contact.LEADER:
                 self._watch(self._follow_leader)
-        except BaseException:  # Even if cancelled: no process may outlive a failed start.
+        except BaseException as error:  # Even if cancelled: no process may outlive a failed start.
+            excuse = self.excuse(*self.nodes) if isinstance(error, ProcessFailed) else ""
             await self.__aexit__()
+            if excuse:
+                raise SideEffect(f"{error}\n{excuse}") from error
             raise
         return self
 
@@ -290,7 +294,7 @@ class SystemRunner(LifeCycle):
         if None in await asyncio.gather(*map(self._unready, self.nodes)):
             self._is_stranded = None
         elif self._is_stranded is None:
-            self._is_stranded = deadline_after(max(STRANDED_MAX_S, self.patience_s / 4))
+            self._is_stranded = loop_deadline(max(STRANDED_MAX_S, self.patience_s / 4))
         elif self._is_stranded():
             self._was_rescued = True
             await self.kill_at_once(self.nodes)
@@ -310,7 +314,7 @@ class SystemRunner(LifeCycle):
         return await self.guarded.reason(question, self._present) if self._present else None
 
     async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
-        over = deadline_after(seconds)
+        over = loop_deadline(seconds)
         while True:
             untold: str | None = None
             try:
@@ -374,8 +378,7 @@ class SystemRunner(LifeCycle):
                 hand_over(node.directory, node.user)
                 shutil.chown(node.trace, node.user)
             command = await self.guarded.command(node)  # The files that it makes count as synced.
-            environment = self._prepare_clock(node, command)
-            process = process_of(node, environment, self._died, self._supervise(node))
+            process = process_of(node, self._died, self._supervise(node))
             supply, own = self._supplies.get(name), self._network.host(name)
             station = self._network.by_node[name] if isinstance(self._network, Stations) else None
             self._members[name] = Member(

@@ -91,16 +91,20 @@ class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
     effect: bool | None = None
 
 
-class NodeDied(Struct, frozen=True, kw_only=True, tag_field="event", tag="node_died"):
+class NodeDied(
+    Struct, frozen=True, kw_only=True, tag_field="event", tag="node_died", omit_defaults=True
+):
     """A node's process ended although the harness did not end it.
 
-    ``last_lines`` are the last lines of the node's log.
+    ``last_lines`` are the last lines of the node's log. An ``excuse`` says why Hearsay itself may
+    have caused the death.
     """
 
     time: Nanos
     node: str
     status: str
     last_lines: tuple[str, ...]
+    excuse: str = ""
 
 
 class LogAlarm(Struct, frozen=True, kw_only=True, tag_field="event", tag="log_alarm"):
@@ -124,13 +128,16 @@ class Wait(Struct, frozen=True):
     reason: str
 
 
-class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled"):
+class Settled(
+    Struct, frozen=True, kw_only=True, tag_field="event", tag="settled", omit_defaults=True
+):
     """The result of waiting for the cluster to converge after all faults were healed.
 
     ``settled`` is true if there is one leader, and every node has the same log, committed and
     applied. ``detail`` describes that state, or says how the nodes fell short of it. ``waits`` says
     which nodes waited for others at that time. ``last_reads_from`` is when the clients began their
-    final reads; older journals lack it if time ran out during these reads.
+    final reads; older journals lack it if time ran out during these reads. An ``excuse`` says why
+    Hearsay itself may have kept the cluster from settling.
     """
 
     time: Nanos
@@ -138,6 +145,7 @@ class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled
     detail: str
     waits: tuple[Wait, ...] = ()
     last_reads_from: Nanos | None = None
+    excuse: str = ""
 
     @property
     def words(self) -> str:
@@ -149,15 +157,17 @@ MAIN_PHASE: Final = "main phase"
 """The words that begin the two notes at the start and at the end of a run's main phase."""
 
 
-class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note"):
+class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omit_defaults=True):
     """A remark for the reader: a phase began, or a fault could not be undone.
 
     If the note explains why a planned fault never began, ``fault`` is the number of that fault.
+    If it tells of a *stall*, Hearsay itself did not run for ``stalled_ns`` before ``time``.
     """
 
     time: Nanos
     text: str
     fault: int | None = None
+    stalled_ns: int = 0
 
 
 Event: TypeAlias = (

@@ -45,11 +45,10 @@ class ClockFault(NodeFault, frozen=True):
 
 
 class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
-    """A fault that sets the target's clocks forward or back.
+    """A fault that sets the target's wall clock forward or back.
 
-    A negative ``offset_ns`` sets a clock back. The clocks of the built-in nodes cannot run
-    backwards, so they stand still for that long instead. Undoing the fault does not correct the
-    clock: it runs on from the time that it shows.
+    A negative ``offset_ns`` sets it back. Undoing the fault does not correct the clock: it runs on
+    from the time that it shows.
     """
 
     offset_ns: int
@@ -64,16 +63,16 @@ class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
 
 
 class SkewClock(ClockFault, frozen=True, tag="skew-clock", omit_defaults=True):
-    """A fault that makes the target's clocks wrong; it is undone by setting them right.
+    """A fault that makes the target's wall clock wrong; it is undone by setting it right.
 
-    With ``wall_only``, monotonic clocks stay right, as when an operator or NTP sets a clock.
+    With ``wall_only``, the simulator may not apply it to the monotonic clocks of its nodes instead.
     """
 
     offset_ns: int
     wall_only: bool = False
 
     def condition(self) -> Skewed:
-        return Skewed(self.offset_ns, self.wall_only)
+        return Skewed(self.offset_ns)
 
     def _words(self) -> str:
         return f"off by {self.offset_ns / 1e6:+g} ms{' (only the wall clock)' * self.wall_only}"
@@ -95,7 +94,7 @@ class DriftClock(ClockFault, frozen=True, tag="drift-clock"):
 
 
 class StrobeClock(ClockFault, frozen=True, tag="strobe-clock"):
-    """A fault that makes the target's clocks jump forward and back again, all the time."""
+    """A fault that makes the target's wall clock jump forward and back again, all the time."""
 
     offset_ns: Nanos
     period_ns: Nanos

@@ -21,8 +21,6 @@ from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
 _LOG_LINES: Final = 10
-_ROOT: Final = Path(__file__).parents[3]
-"""The directory from which ``hearsay`` can be imported; the children import it, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +44,19 @@ class Death:
         return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
 
 
+def module_command(module: str) -> tuple[str, ...]:
+    """Return a command that does what ``python -m module`` does, with this copy of Hearsay.
+
+    It does without PYTHONPATH, which a user's program would inherit.
+    """
+    root = str(Path(__file__).parents[3])
+    program = (
+        f"import runpy, sys; sys.path.insert(0, {root!r}); "
+        f"runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
+    )
+    return sys.executable, "-P", "-c", program
+
+
 class ChildProcess:
     """A process that runs ``python -m module arguments --parent PID``, where PID is this process.
 
@@ -53,6 +64,9 @@ class ChildProcess:
     in our terminal does not reach it. Its stderr is appended to ``log``. Its descendants are paused
     and killed with it. Start it from a long-lived thread, such as the main one: the kernel kills
     the process when that thread ends (see ``die_with_parent``).
+
+    Before it is ready, it may name a child of its own in the field "pid" of a JSON line. That child
+    then gets all signals in its place, and the process must end when that child does.
     """
 
     def __init__(
@@ -68,7 +82,7 @@ class ChildProcess:
         """Prepare the process without starting it; it will get the descriptors ``inherited``."""
         self._inherited = inherited
         self.name: Final = name
-        self._command = (sys.executable, "-P", "-m", module, *arguments)
+        self._command = (*module_command(module), *arguments)
         self._log = log
         self._logged_before = 0
         """The size in bytes of the child's output file when the child was last started."""
@@ -77,6 +91,7 @@ class ChildProcess:
         """Called whenever there is a new process, before that is ready."""
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
+        self._pid = 0
         self._watch: asyncio.Task[None] | None = None
         self._asked_to_end = False
         self._offence = ""
@@ -99,9 +114,9 @@ class ChildProcess:
         Raises:
             ProcessFailed: The child is not running.
         """
-        if self._process is None or self._process.returncode is not None:
+        if not self.running:
             raise ProcessFailed(f"{self.name} is not running")
-        return self._process.pid
+        return self._pid
 
     async def start(self, *more: str, inherited: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
@@ -115,7 +130,6 @@ class ChildProcess:
         if self.running:
             return {}
         await self._ended()
-        paths = (str(_ROOT), os.environ.get("PYTHONPATH", ""))
         with self._log.open("ab") as log:
             self._logged_before = log.tell()
             process = await asyncio.create_subprocess_exec(
@@ -128,13 +142,9 @@ class ChildProcess:
                 stderr=log,
                 pass_fds=(*self._inherited, *inherited),
                 start_new_session=True,
-                env={
-                    "GRPC_VERBOSITY": "ERROR",
-                    **os.environ,
-                    "PYTHONPATH": os.pathsep.join(filter(None, paths)),
-                },
+                env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
-        self._process = process
+        self._process, self._pid = process, process.pid
         self._offence = ""
         self._stopped = ()
         self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
@@ -142,7 +152,8 @@ class ChildProcess:
         ready = False
         try:
             self.on_start()
-            said = await self._ready_line(process)
+            while "ready" not in (said := await self._next_line(process)):
+                self._pid = said["pid"]
             ready = True
         finally:
             if not ready:
@@ -184,9 +195,9 @@ class ChildProcess:
             OutOfControl: One of them survives.
         """
         self._asked_to_end = True
-        if self._process is not None and self.running:
-            tree.halt(self._process.pid)
-            await asyncio.to_thread(tree.kill, self._process.pid)
+        if self.running:
+            tree.halt(self._pid)
+            await asyncio.to_thread(tree.kill, self._pid)
         await self._ended()
 
     async def terminate(self) -> int | None:
@@ -197,7 +208,7 @@ class ChildProcess:
         """
         if self._process is None or not self.running:
             return None
-        started = await asyncio.to_thread(tree.living, self._process.pid)
+        started = await asyncio.to_thread(tree.living, self._pid)
         self._asked_to_end = True
         tree.send(started[:1], signal.SIGTERM)
         tree.send(started, signal.SIGCONT)
@@ -236,7 +247,7 @@ class ChildProcess:
         stopped, self._stopped = self._stopped, ()
         tree.send(stopped, signal.SIGCONT)
 
-    async def _ready_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
+    async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
         assert process.stdout is not None
         line = None
         while line is None:

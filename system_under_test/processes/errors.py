@@ -28,3 +28,7 @@ class OutOfControl(LiveError):
 
 class NotReady(ProcessFailed):
     """A process that we started runs, but was not ready to serve in time."""
+
+
+class SideEffect(LiveError):
+    """A process did not start, and the way in which we run it may be the cause."""

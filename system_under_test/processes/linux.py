@@ -1,7 +1,7 @@
 """Make the system calls of Linux that some builds of Python lack, through the C library.
 
 Python offers a call only if the headers that it was built with know it.  conda-forge builds with
-old headers, so its ``os`` has no ``memfd_create`` and no ``pidfd_open``, whatever the kernel has.
+old headers, so its ``os`` has no ``pidfd_open``, whatever the kernel has.
 """
 
 from __future__ import annotations
@@ -11,9 +11,8 @@ import os
 from typing import Final
 
 # Calls that were added since Linux 5.1 have the same number on every common architecture.
-_PIDFD_SEND_SIGNAL: Final = 424
 _PIDFD_OPEN: Final = 434
-_MFD_CLOEXEC: Final = 1
+_PIDFD_GETFD: Final = 438
 _TGKILL: Final = {"x86_64": 234, "aarch64": 131}
 
 # The kinds of namespaces, for ``unshare``.
@@ -27,11 +26,6 @@ ALL_PRIVATE: Final = 0x44000
 """Later mounts at or below the target are not passed on to other namespaces."""
 
 
-def memfd_create(name: str) -> int:
-    """Create an empty file in memory, and return its descriptor; raise ``OSError`` on failure."""
-    return call_libc("memfd_create", os.fsencode(name), _MFD_CLOEXEC)
-
-
 def pidfd_open(pid: int) -> int:
     """Return a descriptor that becomes readable when the process ``pid`` ends.
 
@@ -41,9 +35,9 @@ def pidfd_open(pid: int) -> int:
     return call_libc("syscall", _PIDFD_OPEN, pid, 0)
 
 
-def pidfd_send_signal(pidfd: int, number: int) -> None:
-    """Send a signal to the process of ``pidfd``; raise ``ProcessLookupError`` if it has ended."""
-    call_libc("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+def pidfd_getfd(pidfd: int, descriptor: int) -> int:
+    """Return a duplicate of another process's ``descriptor``; raise ``OSError`` on failure."""
+    return call_libc("syscall", _PIDFD_GETFD, pidfd, descriptor, 0)
 
 
 def tgkill(pid: int, thread: int, number: int) -> None:

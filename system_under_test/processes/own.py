@@ -60,8 +60,13 @@ def adopt_orphans() -> None:
 
 
 def say_ready(**fields: object) -> None:
-    """Tell the parent that this process is ready, by printing ``fields`` as a JSON line."""
-    sys.stdout.write(json.dumps({"ready": True, **fields}, separators=(",", ":")) + "\n")
+    """Tell the parent that this process is ready, and ``fields`` besides."""
+    say(ready=True, **fields)
+
+
+def say(**fields: object) -> None:
+    """Tell the parent ``fields``, by printing them as a JSON line."""
+    sys.stdout.write(json.dumps(fields, separators=(",", ":")) + "\n")
     sys.stdout.flush()
 
 

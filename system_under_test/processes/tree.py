@@ -8,8 +8,8 @@ call them in a thread.
 from __future__ import annotations
 
 import os
+import select
 import signal
-import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -71,17 +71,25 @@ def living(root: int) -> tuple[TreeProcess, ...]:
     )
 
 
-def writing(root: int) -> set[Path]:
-    """Return the files that process ``root`` and its descendants have open for writing."""
-    found: set[Path] = set()
+def descends_from(ancestor: int) -> bool:
+    """Return whether this process is a descendant of the process ``ancestor``."""
+    pid = os.getppid()
+    while pid != ancestor and (stat := _stat(PROC / str(pid))) is not None:
+        pid = stat.parent
+    return pid == ancestor != 0  # That number stands for any process of another namespace.
+
+
+def writing(root: int) -> list[Path]:
+    """Return the file behind each descriptor through which descendants of ``root`` can write."""
+    found: list[Path] = []
 
     def look(process: Path) -> None:
         for link in (process / "fd").iterdir():
             with suppress(FileNotFoundError):  # It has been closed.
                 if link.lstat().st_mode & S_IWUSR:
-                    found.add(link.readlink())
+                    found.append(link.readlink())
 
-    for member in living(root):
+    for member in living(root)[1:]:
         with suppress(OSError):  # The process has ended.
             read_as_owner(PROC / str(member.pid), look)
     return found
@@ -116,7 +124,7 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
             for thread in threads[member]:
                 with suppress(OSError):
                     tgkill(member.pid, thread, signal.SIGSTOP)
-        threading.Event().wait(LOOK_AGAIN_S)
+        _wait()
     raise ProcessFailed(f"{_named(running)} did not stop after SIGSTOP")
 
 
@@ -145,7 +153,7 @@ def end(members: Iterable[TreeProcess]) -> None:
         if not left:
             return
         send(left, signal.SIGKILL)
-        threading.Event().wait(LOOK_AGAIN_S)
+        _wait()
     raise OutOfControl(f"{_named(left)} survived SIGKILL")
 
 
@@ -176,6 +184,11 @@ def is_stopped(thread: int) -> bool:
     """Return whether a thread has stopped or ended."""
     stat = _stat(PROC / str(thread) / "task" / str(thread))
     return stat is None or stat.state in _STOPPED
+
+
+def _wait() -> None:
+    # Other ways to sleep are trapped by a supervisor, and fail in a launcher that has outlived it.
+    select.select([], [], [], LOOK_AGAIN_S)
 
 
 def _running_threads(pid: int) -> list[int]:

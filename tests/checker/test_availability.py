@@ -81,6 +81,14 @@ def test_a_majority_in_peace_needs_a_leader() -> None:
     assert kinds(story, events) == set()
 
 
+def test_nobody_needs_to_lead_while_hearsay_and_its_proxies_do_not_run() -> None:
+    story = quiet()
+    story["n0"].append(RoleChanged(at=300, role="follower", term=1))
+    story["n1"].append(RoleChanged(at=750, role="leader", term=2))
+    assert kinds(story, []) == {"needless election"}
+    assert kinds(story, [Note(time=Nanos(700), text="", stalled_ns=450)]) == set()
+
+
 def test_a_leader_that_crashed_leads_no_more_when_it_is_back() -> None:
     story = quiet()
     story["n0"].append(booted(400))

@@ -18,10 +18,13 @@ from hearsay.runs.pruning import prune
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes import linux
 from hearsay.systems.faults.named_files import NamedFiles
+from hearsay.systems.hosts.isolation import isolated
 from tests.checker.verdicts import valid
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored
+from tests.hearsay.systems.hosts.allowed import require_hosts
 
 
 def contents(folder: Path) -> dict[Path, bytes]:
@@ -123,12 +126,33 @@ def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path)
     (node / "file").symlink_to(outside / "file")
     (node / "second-name").hardlink_to(next(outside.glob("register/*/run.json")))
     files, rng = NamedFiles(node, ("*", "wal/*")), random.Random(1)
-    assert (files.flip_bit(rng).effect, files.tear(rng).effect) == (False, False)
+    assert files.flip_bit(rng).effect is False
     (node / "own").write_text("data " * 100)
     assert files.flip_bit(rng).effect
     assert files.truncate(rng, "wal/*").effect is False
     assert files.wipe().effect
     assert files.originals.mend()
+
+
+def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Path) -> None:
+    run = stored(store, RunOptions(seed=1), valid())
+    (point := run.nodes / "n0" / "data" / "shared files").mkdir(parents=True)
+
+    def harm(_: object) -> None:
+        linux.mount(str(outside), str(point), flags=linux.BIND)
+        files, rng = NamedFiles(point.parents[1], ("**/*",)), random.Random(1)
+        assert files.flip_bit(rng).effect is False
+        (own := point.with_name("own")).write_text("data")
+        assert files.wipe().effect
+        assert not own.exists()
+        assert files.originals.mend()
+        assert own.read_text() == "data"
+        run.drop_data()
+        assert not own.exists()
+        RunStore(store).forget(run)
+
+    require_hosts()
+    isolated(harm)
 
 
 def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:

@@ -19,9 +19,7 @@ from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, read_options
 from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.systems.abilities import catalogue_of
 from hearsay.systems.file import load_catalogue, prepare, with_defaults
-from hearsay.systems.preview import clock_means_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,10 +52,8 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
     is_for_a_run = any(value is not None for value in typed.values())
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.
-        system, _ = prepare(options, Schedule(steps=(heal_at(Nanos(0)),)))
-        catalogue = catalogue_of(system, clock_means_of(system, nodes, options.workload))
-    else:
-        catalogue = load_catalogue(options)
+        prepare(options, Schedule(steps=(heal_at(Nanos(0)),)))
+    catalogue = load_catalogue(options)
     kinds = _kinds(catalogue, nodes)
     if name is not None:
         if name not in kinds:

@@ -6,7 +6,6 @@ It is described to Hearsay as any other system is.  Its options are --bug, --tls
 from __future__ import annotations
 
 import copy
-import sys
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -35,6 +34,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     TransferLeadership,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
+from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NODE_MODULE, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.faults import damage
 from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
@@ -46,8 +46,9 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
-from hearsay.system_under_test.machine import CLOCK_CONDITIONS
+from hearsay.system_under_test.machine import Drifting
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.child import module_command
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Damage, System
 from hearsay.wall_clock import deadline_after, pause
@@ -116,8 +117,8 @@ class GossipRaft(System):
         arguments = spec.configure(_run_of(node).name)
         arguments += ["--quiet", "--faults", text_of(node.conditions)]
         if node.name in self._hurt:
-            arguments.append("--rebuild")
-        return [sys.executable, "-P", "-m", NODE_MODULE, *arguments]
+            arguments += ["--rebuild", str(seconds_since_1970())]
+        return [*module_command(NODE_MODULE), *arguments]
 
     def setup(self, nodes: Sequence[Node]) -> None:
         run = _run_of(nodes[0])
@@ -183,7 +184,7 @@ class GossipRaft(System):
 
     async def impose(self, node: Node, failpoint: Failpoint) -> Evidence | None:
         done = await tell(node.directory, Impose(failpoint))
-        if not isinstance(failpoint, CLOCK_CONDITIONS):
+        if not isinstance(failpoint, Drifting):
             return None
         return Evidence(f"its clock is off by {done.clock_off_ns / 1e6:+,.0f} ms", effect=True)
 

@@ -1,27 +1,34 @@
-"""Crash any program just before or after one of its writes, syncs or renames."""
+"""Crash any program just before or after one of its writes, syncs or renames, or in a write."""
 
 from __future__ import annotations
 
 import asyncio
 import math
+import os
+import random
 import threading
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from hearsay.histories.quantities import format_count
 from hearsay.nemesis.globs import anywhere, matches
 from hearsay.system_under_test.control import Evidence, Moment
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.faults.globs import name_in
+from hearsay.systems.faults.power.survivors import SECTOR
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import traps_of
 from hearsay.systems.supervisor.handler import Decision, Hold
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.wall_clock import loop_deadline, pause
 
 LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""
+TEAR_MAX_S: Final = 1.5
+"""How long to wait for a write to tear."""
 RETURN_MAX_S: Final = 10.0
 """How long to wait for the call after which a node is to crash; its disk may be slow."""
 
@@ -38,13 +45,15 @@ _AFTER: Final = frozenset({Moment.AFTER_WRITE, Moment.AFTER_SYNC, Moment.AFTER_R
 class _Point:
     """A crash at call no. ``count``, of which the node has made ``seen``.
 
-    ``reached`` gets the calling thread and a description of the call, or ``None`` if it never came.
+    ``reached`` gets the call and a description of it, or ``None`` if it never came. With ``tears``,
+    only the writes count that a crash can cut short, and that chooses where.
     """
 
     moment: Moment
     count: int
     globs: Sequence[str]
-    reached: asyncio.Future[tuple[int, str] | None]
+    reached: asyncio.Future[tuple[SystemCall, str] | None]
+    tears: random.Random | None
     seen: int = 0
 
 
@@ -75,15 +84,25 @@ class CrashPoints:
         self._crash: asyncio.Task[None] | None = None
         self._did = Evidence()
 
-    async def arm(self, moment: Moment, count: int, glob: str) -> None:
+    async def arm(
+        self, moment: Moment, count: int, glob: str, tears: random.Random | None = None
+    ) -> None:
         """Crash at the ``count``-th such call from now on.
 
         A ``glob`` without a slash matches in any directory.
         """
         await self.disarm()
         globs = (anywhere(glob),) if glob else self._files
-        self._point = _Point(moment, count, globs, asyncio.get_running_loop().create_future())
+        reached = asyncio.get_running_loop().create_future()
+        self._point = _Point(moment, count, globs, reached, tears)
         self._crash = in_background(self._crash_at(self._point))
+
+    async def tear(self, rng: random.Random) -> Evidence:
+        """Crash in the next write that a crash can cut short, if that comes soon."""
+        await self.arm(Moment.BEFORE_WRITE, 1, "", rng)
+        assert self._crash is not None
+        await asyncio.wait([self._crash], timeout=TEAR_MAX_S)
+        return await self.report()
 
     async def disarm(self) -> None:
         """Cancel the crash point; if it has been reached, wait until the node is dead."""
@@ -111,7 +130,7 @@ class CrashPoints:
                 point.seen += 1
                 if point.seen == point.count:
                     call.stops = point.moment in _AFTER
-                    found = call.thread, f"{call.name} of {' to '.join(names)}"
+                    found = call, f"{call.name} of {' to '.join(names)}"
                     point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
             # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
             is_due = point.seen == point.count and point.moment not in _AFTER
@@ -123,21 +142,46 @@ class CrashPoints:
             call.name in _CALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)
             and not call.is_about_special_file
+            and (point.tears is None or bool(_cuts(call)[1]))
         )
 
     async def _crash_at(self, point: _Point) -> None:
         if (reached := await point.reached) is None:
-            calls = f"such calls of {self._directory.name} on {', '.join(point.globs)}"
+            what = "such calls" if point.tears is None else "writes that a crash can cut short"
+            calls = f"{what} of {self._directory.name} on {', '.join(point.globs)}"
             self._did = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
-        thread, call = reached
+        call, what = reached
         if point.moment in _AFTER:
-            over = deadline_after(RETURN_MAX_S)
-            while not tree.is_stopped(thread) and not over():
+            when, over = "after", loop_deadline(RETURN_MAX_S)
+            while not tree.is_stopped(call.thread) and not over():
                 await pause(tree.LOOK_AGAIN_S)
         else:
             await pause(LINGER_S)
+            written = 0 if point.tears is None else _write_a_part(call, point.tears)
+            when = f"after {format_count(written, 'byte')} of a" if written else "before"
         await self._kill()
         self._point = None
-        when = "after" if point.moment in _AFTER else "before"
-        self._did = Evidence(f"{self._directory.name} crashed {when} {call}", effect=True)
+        self._did = Evidence(f"{self._directory.name} crashed {when} {what}", effect=True)
+
+
+def _cuts(call: SystemCall) -> tuple[int, range]:
+    """Return where a write begins, and the offsets at which a crash can end it early.
+
+    A disk overwrites whole sectors, but a file that grows can end anywhere.
+    """
+    if (status := call.status()) is None:
+        return 0, range(0)
+    start, length, place, _ = call.span(status.st_size)
+    step = 1 if start >= status.st_size else SECTOR
+    return start, range(start - start % step + step, start + length * (place != "unknown"), step)
+
+
+def _write_a_part(call: SystemCall, rng: random.Random) -> int:
+    """Do the beginning of a write that is being held; return the number of bytes written."""
+    with suppress(OSError):  # The node has died meanwhile.
+        start, cuts = _cuts(call)  # Only now: writes that were under way may have moved it.
+        if cuts:
+            with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
+                return os.pwrite(file.fileno(), call.data()[: rng.choice(cuts) - start], start)
+    return 0

@@ -15,7 +15,7 @@ from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.faults.named_files import NamedFiles
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.wall_clock import loop_deadline, pause
 
 REFUSAL_MAX_S: Final = 10.0
 """A node with damaged files counts as refusing to start if it is not ready after this long."""
@@ -167,7 +167,7 @@ class Damaged:
         try:
             await self._launch(node)
             self._serving.discard(node)  # Mending must not take back what a client was told.
-            over = deadline_after(REFUSAL_MAX_S)
+            over = loop_deadline(REFUSAL_MAX_S)
             while (problem := await self._unready(node)) is not None:
                 if over() or self._refusals[node]:
                     break

@@ -1,6 +1,7 @@
 """Compute how wrong a node's clock is at a given time, from the conditions imposed on it.
 
-All times are nanoseconds; ``now`` is the true monotonic time.
+As on Linux, only the wall clock jumps; a change of rate affects all clocks.  All times are
+nanoseconds; ``now`` is the true monotonic time.
 """
 
 from __future__ import annotations
@@ -30,25 +31,23 @@ class Setting:
     """How wrong a clock is at one moment.
 
     Attributes:
-        offset_ns: How far jumps have put it ahead, or behind if negative.
-        gained_ns: How far drifts have put it ahead, in addition.
-        wall_ns: How far the wall clock is ahead, in addition.
+        gained_ns: How far drifts have put all clocks ahead, or behind if negative.
+        wall_ns: How far jumps have put the wall clock ahead, in addition.
         ppm: By how many parts per million it runs too fast.
         until: The time of its next jump, if one is already known.
         causes: The conditions that contribute; a strobe does so only while it is ahead.
     """
 
-    offset_ns: int
     gained_ns: int
     wall_ns: int
     ppm: int
     until: int | None
     causes: tuple[ActiveCondition, ...]
 
-    def note_reading(self, off_ns: int | None) -> None:
-        """Record in the causes that the node read the clock, which was ``off_ns`` ahead."""
-        facts = [] if off_ns is None else [f"was off by {round(off_ns / 1e6):+,} ms"]
-        if self.ppm or not facts:
+    def note_reading(self) -> None:
+        """Record in the causes that the node read the clock."""
+        facts = [f"was off by {round((self.gained_ns + self.wall_ns) / 1e6):+,} ms"]
+        if self.ppm:
             facts.append(f"ran at {1 + self.ppm / PPM:g} times the true speed")
         for cause in self.causes:
             cause.seen = " and ".join(facts)
@@ -78,15 +77,13 @@ class Deviation:
     def at(self, now: int) -> Setting:
         """Return the setting at ``now``, or at the latest change if that is later."""
         now = max(now, self._changed)
-        offset_ns, wall_ns, ppm = self._bumped_ns, 0, 0
+        wall_ns, ppm = self._bumped_ns, 0
         causes: list[ActiveCondition] = []
         jumps: list[int] = []
         for imposed in self.imposed:
             match condition := imposed.condition:
-                case Skewed(wall_only=True):
-                    wall_ns += condition.offset_ns
                 case Bumped() | Skewed():
-                    offset_ns += condition.offset_ns
+                    wall_ns += condition.offset_ns
                 case Drifting():
                     ppm += condition.ppm
                 case Strobing():
@@ -94,14 +91,13 @@ class Deviation:
                     jumps.append(imposed.since + (turn + 1) * condition.period_ns)
                     if turn % 2:
                         continue
-                    offset_ns += condition.offset_ns
+                    wall_ns += condition.offset_ns
                 case _:
                     assert_never(condition)
             causes.append(imposed)
         # Several drifts add up and could stop the clock, so it keeps a tenth of its speed.
         ppm = max(ppm, PPM // 10 - PPM)
         return Setting(
-            offset_ns=offset_ns,
             gained_ns=self._gained_ns + (now - self._changed) * ppm // PPM,
             wall_ns=wall_ns,
             ppm=ppm,

@@ -10,7 +10,7 @@ from typing import Final
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.failpoints import CrashPoint, Failpoint, PowerLoss, SteadyClock
 from hearsay.system_under_test.machine import (
-    CLOCK_CONDITIONS,
+    Drifting,
     FailingSync,
     MachineCondition,
     ReadOnly,
@@ -50,7 +50,7 @@ class Failpoints:
         match failpoint:
             case SteadyClock():
                 self.conditions = tuple(
-                    each for each in self.conditions if not isinstance(each, CLOCK_CONDITIONS)
+                    each for each in self.conditions if not isinstance(each, Drifting)
                 )
             case CrashPoint():
                 self._armed = failpoint

@@ -5,9 +5,9 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
-import struct
+import re
 import threading
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, assert_never
@@ -15,9 +15,11 @@ from typing import Final, assert_never
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.systems.faults.globs import name_in
+from hearsay.systems.logs import LoggedLine
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Hold
+from hearsay.wall_clock import monotonic_ns
 
 _GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
 _ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", "unlink", "unlinkat")
@@ -28,8 +30,8 @@ _TRAPS: Final[Mapping[type, Collection[Trap]]] = {
     FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
     ReadOnly: (
         *traps_of((*_GROWTH, *RENAMES, *_ENTRIES)),
-        Trap("open", 1, _TO_WRITE),
-        Trap("openat", 2, _TO_WRITE),
+        Trap("open").when(1, _TO_WRITE),
+        Trap("openat").when(2, _TO_WRITE),
     ),
 }
 """The calls that each condition disturbs."""
@@ -37,9 +39,6 @@ _NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in _TRAPS.i
 
 _FREES: Final = 0x02 | 0x08
 """The modes of fallocate that give room back: FALLOC_FL_PUNCH_HOLE and FALLOC_FL_COLLAPSE_RANGE."""
-_PART: Final = struct.Struct("=8xQ")
-"""A ``struct iovec``, of which only the length matters."""
-_PARTS_MAX: Final = 1024
 _SAMPLE: Final = 1 << 16
 
 
@@ -56,13 +55,22 @@ class FaultyDisk:
     """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
 
     Attributes:
-        has_failed: Set whenever a call gets an error, of which the node may then rightly die.
+        failed_at: When the node last got an error or logged one, by ``monotonic_ns``, or when its
+            disk was repaired after that. It may rightly die of the error until it has recovered;
+            then this is ``None``.
     """
 
-    def __init__(self, directory: Path, planned: Collection[DiskCondition]) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        planned: Collection[DiskCondition],
+        on_failed_sync: Callable[[SystemCall], None] | None = None,
+    ) -> None:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
-        self.has_failed = False
+        self.failed_at: int | None = None
+        self._errors: set[int] = set()
+        self._on_failed_sync = on_failed_sync
         self._directory = directory
         self._active: list[_Active] = []
         self._lock = threading.Lock()
@@ -81,9 +89,21 @@ class FaultyDisk:
             return Evidence()
         with self._lock:
             lifted = self._active.pop(self.conditions.index(condition))
+            if self.failed_at is not None:
+                self.failed_at = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
         first = f", first {lifted.first}" if lifted.calls else ""
         return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
+
+    def hear(self, line: LoggedLine) -> None:
+        """Note a line of a log: the node may tell of an error long after it has happened."""
+        for error in tuple(self._errors) if line.node == self._directory.name else ():
+            if re.search(rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text):
+                self.failed_at = monotonic_ns()
+
+    def has_recovered_by(self, time_ns: int) -> bool:
+        """Return whether accepting a change that began at ``time_ns`` shows a recovery."""
+        return self.failed_at is not None and self.failed_at < time_ns and not self._active
 
     def handle(self, call: SystemCall) -> Decision:
         if not self._active:
@@ -94,7 +114,10 @@ class FaultyDisk:
                 return None
             for each in concerned:
                 if error := _error(each, call):
-                    self.has_failed = True
+                    self.failed_at = monotonic_ns()
+                    self._errors.add(error)
+                    if isinstance(each.condition, FailingSync) and self._on_failed_sync:
+                        self._on_failed_sync(call)
                     _count(each, f"{call.name} of {name} ({errno.errorcode[error]})")
                     return Answer(error)
             latency_ns = 0
@@ -146,24 +169,13 @@ def _needs_room(call: SystemCall) -> bool:
         size = os.fstat(file).st_size
         if call.name in ("truncate", "ftruncate"):
             return ctypes.c_long(call.arguments[1]).value > size
-        start, length = _span(call, size)
+        if call.name == "fallocate":
+            _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
+            length *= not mode & _FREES
+        else:
+            start, length, *_ = call.span(size)
         if start < 0 or length <= 0:
             return False
         return start + length > size or not any(os.pread(file, min(length, _SAMPLE), start))
     finally:
         os.close(file)
-
-
-def _span(call: SystemCall, size: int) -> tuple[int, int]:
-    """Return the offset and the length of what a call writes, to a file of ``size`` bytes."""
-    _, second, third, fourth, fifth, _ = (ctypes.c_long(each).value for each in call.arguments)
-    if call.name == "fallocate":
-        return third, 0 if second & _FREES else fourth
-    length = {"sendfile": fourth, "splice": fifth, "copy_file_range": fifth}.get(call.name, third)
-    if "writev" in call.name:
-        parts = call.read(second, _PART.size * min(third, _PARTS_MAX))
-        length = sum(part for (part,) in _PART.iter_unpack(parts))
-    _, position, _, flags, *_ = call.describe(f"fdinfo/{call.descriptor}").split()
-    if int(flags, 8) & os.O_APPEND:
-        return size, length
-    return fourth if call.name.startswith("pwrite") and fourth != -1 else int(position), length

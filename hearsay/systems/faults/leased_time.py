@@ -1,4 +1,4 @@
-"""Make the clocks of Go and static programs wrong, by patching the vDSO of each process.
+"""Make the clocks of any program wrong, by patching the vDSO of each process.
 
 Every program sets up its thread-local storage with ``arch_prctl`` right after ``exec``, before it
 has a second thread.  The supervisor traps that call, and the stub of ``vdso.py`` is written into
@@ -6,45 +6,46 @@ the process.  The stub computes the time from a *lease*, and asks for the next o
 out.  Hence:
 
 1. All processes of a node, however they were forked, show the same time.
-2. A change takes effect only when the present lease ends, so a monotonic clock never goes back. If
-   it is set back, it stands still.
+2. A change takes effect only when the present lease ends, and each lease begins where the last one
+   has ended. So a monotonic clock neither goes back nor jumps.
 3. Each request for a lease proves that the node has read its clock.
 
-The kernel goes on in true time, so a wait for an absolute deadline is off by the clock's error.
-Go and musl never make such waits.
+The kernel goes on in true time; ``deadlines.py`` makes up for that.
 """
 
 from __future__ import annotations
 
+import errno
 import os
+import struct
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import cached_property
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from hearsay.system_under_test.names import MS, PPM
-from hearsay.system_under_test.processes.owner import read_as_owner
+from hearsay.system_under_test.names import MS, SECOND
 from hearsay.systems.faults.deviation import Deviation
-from hearsay.systems.faults.executable import Build, build_of
-from hearsay.systems.faults.fake_time import is_loaded
 from hearsay.systems.faults.vdso import (
     ASK,
     CLOCKS,
     NO_LEASE,
+    STEADY_CLOCKS,
     STUB,
+    WALL_CLOCKS,
+    Edit,
     TimeLease,
     UnknownLayout,
-    VdsoPatch,
     plan_patch,
 )
+from hearsay.systems.means import Means
 from hearsay.systems.supervisor import trial
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.handler import Answer
 from hearsay.wall_clock import monotonic_ns, origin_ns
 
+TIMESPEC: Final = struct.Struct("=qq")
 LEASE_NS: Final = 100 * MS
 """A longer lease delays faults; a shorter one makes the node wait for the harness more often."""
 
@@ -52,16 +53,30 @@ _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
 
 
+class ClockReading(NamedTuple):
+    """A clock of the node shows ``shown`` when the kernel's shows ``true``, in nanoseconds.
+
+    It runs ``ppm`` too fast, and that does not change for the next ``steady_ns`` of true time.
+    """
+
+    shown: int
+    true: int
+    ppm: int
+    steady_ns: int
+
+
 class LeasedTime:
     """The supervisor's handler that gives the processes of one node the time of a ``Deviation``."""
 
-    traps: Final = (Trap("arch_prctl"),)
+    traps: Final = (Trap("arch_prctl"), Trap("clock_gettime").unless(2, ASK))
+    """The second is for programs that do not use the vDSO for every reading."""
 
     def __init__(self, deviation: Deviation) -> None:
         self._deviation = deviation
         self._lock = threading.Lock()
         self._lease = NO_LEASE
-        self._setting = deviation.at(0)
+        self._origins = [origin_ns(clock) for clock in CLOCKS]
+        self._patch = _plan_patch(self._origins)
 
     @contextmanager
     def changing(self) -> Iterator[int]:
@@ -71,11 +86,13 @@ class LeasedTime:
 
     def handle(self, call: SystemCall) -> Answer | None:
         request, address = call.arguments[:2]
+        if call.name == "clock_gettime":
+            return self._tell_time(call, request & 0xFFFF_FFFF, address)
         if request == _ARCH_SET_FS:
             _apply(self._patch, call)
         if request != ASK:
             return None
-        lease = self._grant().pack()
+        lease = self._grant()[0].pack()
         with call.memory() as memory:
             if os.pread(memory, len(lease), address) != lease:  # Or another thread asked first.
                 # The stub reads `until` before and after the rest, and so notices a torn lease.
@@ -84,37 +101,47 @@ class LeasedTime:
                 os.pwrite(memory, lease[:_UNTIL_BYTES], address)
         return Answer()
 
-    @cached_property
-    def _patch(self) -> VdsoPatch:
-        return _plan_patch()
+    def read(self, clock: int) -> ClockReading | None:
+        """Read the node's clock no. ``clock``; return ``None`` for one that faults leave alone."""
+        if clock not in WALL_CLOCKS and clock not in STEADY_CLOCKS:
+            return None
+        (lease, now), origin = self._grant(), self._origins[clock]
+        shown = lease.shown(now, is_wall=clock in WALL_CLOCKS)
+        return ClockReading(origin + shown, origin + now, lease.ppm, lease.until - now)
 
-    def _grant(self) -> TimeLease:
-        """Return the present lease, and note that the node reads its clock from it."""
+    def _tell_time(self, call: SystemCall, clock: int, address: int) -> Answer | None:
+        if (reading := self.read(clock)) is None:
+            return None
+        try:
+            call.write(address, TIMESPEC.pack(*divmod(reading.shown, SECOND)))
+        except OSError:
+            return Answer(errno.EFAULT)
+        return Answer()
+
+    def _grant(self) -> tuple[TimeLease, int]:
+        """Return the present lease and the true time; note that the node reads its clock."""
         with self._lock:
             now = monotonic_ns()
             if now >= (old := self._lease).until:
-                self._setting = setting = self._deviation.at(now)
+                setting = self._deviation.at(now)
                 self._lease = TimeLease(
                     until=min(now + LEASE_NS, setting.until or now + LEASE_NS),
                     since=now,
-                    error=setting.offset_ns + setting.gained_ns,
+                    error=setting.gained_ns,
                     ppm=setting.ppm,
-                    floor=max(old.floor, _shown(old, old.until)),
+                    floor=old.shown(old.until),  # Against errors of rounding.
                     wall=setting.wall_ns,
                 )
-            self._setting.note_reading(_shown(self._lease, now) + self._lease.wall - now)
-            return self._lease
+                setting.note_reading()
+            return self._lease, now
 
 
 def vdso_obstacle() -> str | None:
     """Try whether the vDSO can be patched on this machine; if not, return the reason."""
     if (machine := os.uname().machine) != "x86_64":
-        return (
-            f"Hearsay patches the vDSO only on x86-64, not on {machine}; use such a machine, or a"
-            " program that libfaketime can serve"
-        )
+        return f"Hearsay can make clocks wrong only on x86-64, not on {machine}"
     try:
-        at = _plan_patch().stub.at + _own_vdso().start
+        at = _plan_patch(CLOCKS)[0].at + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
             os.pwrite(memory.fileno(), os.pread(memory.fileno(), 1, at), at)
     except UnknownLayout as error:
@@ -127,35 +154,24 @@ def vdso_obstacle() -> str | None:
     return trial.obstacle()
 
 
-def _shown(lease: TimeLease, now: int) -> int:
-    """Compute a monotonic reading without floor and origin; round up where the stub may not."""
-    return now + lease.error - (lease.since - now) * lease.ppm // PPM
+CLOCK_MEANS: Final = Means("a patch in the vDSO", lambda _: vdso_obstacle())
 
 
-def _apply(patch: VdsoPatch, call: SystemCall) -> None:
-    """Put the stub into the calling process, unless it has one or libfaketime serves it."""
-    maps = call.describe("maps")
-    edits = (patch.stub, *patch.jumps)
-    if is_loaded(maps):
-        if read_as_owner(Path(f"/proc/{call.thread}"), lambda p: build_of(p / "exe")) != Build.GO:
-            return
-        # The C library has looked up its function by now, and Go has not.  With jumps, the
-        # program's C code would get the error twice: from the stub and from libfaketime.
-        edits = (patch.stub, patch.symbol)
-    if not (vdso := _vdso_in(maps)):
+def _apply(patch: Sequence[Edit], call: SystemCall) -> None:
+    """Put the stub into the calling process, unless it has one."""
+    if not (vdso := _vdso_in(call.describe("maps"))):
         return  # The program has removed it, or the process was killed meanwhile.
     with call.memory() as memory:
-        if os.pread(memory, len(STUB), vdso.start + patch.stub.at) != STUB:
-            for at, data in edits:
+        if os.pread(memory, len(STUB), vdso.start + patch[0].at) != STUB:
+            for at, data in patch:
                 os.pwrite(memory, data, vdso.start + at)
 
 
-def _plan_patch() -> VdsoPatch:
+def _plan_patch(origins: Sequence[int]) -> tuple[Edit, ...]:
     """Plan the patch on our own vDSO: all 64-bit processes have the same."""
     vdso = _own_vdso()
     with Path("/proc/self/mem").open("rb", buffering=0) as memory:
-        image = os.pread(memory.fileno(), len(vdso), vdso.start)
-    return plan_patch(image, [origin_ns(clock) for clock in CLOCKS])
+        return plan_patch(os.pread(memory.fileno(), len(vdso), vdso.start), origins)
 
 
 def _own_vdso() -> range:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
-from pathlib import Path
-from typing import Final, TypeVar
+from typing import TypeGuard, TypeVar
 
-from hearsay.nemesis.fault import CrashAt, Fault, LosePower
-from hearsay.nemesis.faults.clock import ClockFault, sets_only_wall_clock
+from hearsay.nemesis.fault import CrashAt, Fault, LosePower, TearLog
+from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.system_under_test.control import (
     Corruption,
@@ -20,29 +19,28 @@ from hearsay.system_under_test.control import (
 )
 from hearsay.system_under_test.failpoints import CrashPoint, PowerLoss, SteadyClock
 from hearsay.system_under_test.machine import (
-    CLOCK_CONDITIONS,
     ClockCondition,
     DiskCondition,
+    Drifting,
+    FailingSync,
 )
 from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes import tree
 from hearsay.systems.base import all_of
-from hearsay.systems.faults.clock_means import library_for
 from hearsay.systems.faults.clocks import NodeClock
 from hearsay.systems.faults.crash_points import CrashPoints
-from hearsay.systems.faults.damage import STEADY_S, Damaged
+from hearsay.systems.faults.damage import Damaged
 from hearsay.systems.faults.faulty_disk import FaultyDisk
+from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.faults.power.supply import PowerSupply, fail_together
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import Damage, System, overrides
+from hearsay.systems.interface.system import Damage, overrides
 from hearsay.systems.log_alarms import LogWatch
+from hearsay.systems.logs import LogFollower
 from hearsay.systems.member import Member
 from hearsay.systems.supervisor.handler import Handler
 from hearsay.systems.supervisor.supervisor import Supervisor
-from hearsay.wall_clock import deadline_after, pause
 
-_POLL_INTERVAL_S: Final = 0.05
 _Kind = TypeVar("_Kind")
 
 
@@ -61,6 +59,7 @@ class Machines(Damaged):
     _supplies: dict[NodeId, PowerSupply]
     _crashes: dict[NodeId, CrashPoints]
     _disks: dict[NodeId, FaultyDisk]
+    logs: LogFollower
     _logs: LogWatch
     _ever_damaged: frozenset[NodeId] = frozenset()
 
@@ -75,21 +74,29 @@ class Machines(Damaged):
 
     def _handlers(self, node: Node) -> list[Handler]:
         """Make the handlers that the run's faults need, in the order crash, disk, power, clock."""
-        name, handlers = NodeId(node.name), list[Handler]()
-        if crashes := self._planned_faults("crash", CrashAt):
-            moments = [crash.moment for crash in crashes]
+        name = NodeId(node.name)
+        moments = [crash.moment for crash in self._planned_faults("crash", CrashAt)]
+        tears = any(isinstance(fault, TearLog) for fault in self._faults)
+        if tears and not overrides(self.guarded.system, "damage"):
+            moments.append(Moment.BEFORE_WRITE)
+        if moments:
             files, kill = self._files[name].patterns, partial(self.kill, name)
             self._crashes[name] = CrashPoints(node.directory, files, moments, kill)
-            handlers.append(self._crashes[name])
-        if faults := self._planned_faults("disk", DiskConditionFault):
-            self._disks[name] = FaultyDisk(node.directory, [each.condition() for each in faults])
-            handlers.append(self._disks[name])
+        disk = [each.condition() for each in self._planned_faults("disk", DiskConditionFault)]
         if self._planned_faults("power", LosePower):
-            supply = PowerSupply(node.directory, self.guarded.system)
-            self._supplies[name] = supply
-            handlers += supply.handlers
-        if clock := self._clocks.get(name):
-            handlers += clock.handlers
+            system, syncs_fail = self.guarded.system, FailingSync() in disk
+            self._supplies[name] = PowerSupply(node.directory, system, syncs_fail=syncs_fail)
+        if disk:
+            on_failed_sync = self._supplies[name].fail_sync if name in self._supplies else None
+            self._disks[name] = FaultyDisk(node.directory, disk, on_failed_sync)
+            self.logs.listeners.append(self._disks[name].hear)
+        parts: tuple[Mapping[NodeId, Handler], ...] = (self._crashes, self._disks, self._supplies)
+        handlers = [part[name] for part in parts if name in part]
+        planned = (fault.condition() for fault in self._faults if isinstance(fault, ClockFault))
+        clock = [condition for condition in planned if not self._is_for_failpoints(condition)]
+        if clock and not vdso_obstacle():
+            self._clocks[name] = NodeClock(name, clock)
+            handlers += self._clocks[name].handlers
         return handlers
 
     def _supervise(self, node: Node) -> Supervisor | None:
@@ -105,32 +112,29 @@ class Machines(Damaged):
 
     # --- clocks ----------------------------------------------------------------
 
-    def _prepare_clock(self, node: Node, command: Sequence[str]) -> Mapping[str, str]:
-        """Make the clock of ``node`` if the run needs it; return the variables for ``command``."""
-        if not (faults := self._planned_faults("clock", ClockFault)):
-            return {}
-        file = node.directory.with_name(f"{node.name}.faketime")  # Out of reach of disk faults.
-        wall_only = all(map(sets_only_wall_clock, faults))
-        clock = NodeClock(node.name, library_for(command), file, wall_only=wall_only)
-        self._clocks[NodeId(node.name)] = clock
-        return clock.environment
+    def _is_for_failpoints(self, condition: ClockCondition) -> TypeGuard[Drifting]:
+        """Return whether the system itself imposes ``condition``: a jump is always left to us."""
+        return self._injects("clock") and isinstance(condition, Drifting)
 
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
-        if self._injects("clock"):
+        if self._is_for_failpoints(condition):
             return await self._members[node].failpoints.impose(condition)
+        if node not in self._clocks:
+            return Evidence(vdso_obstacle() or "", effect=False)
         await self._clocks[node].impose(condition)
         return Evidence()
 
     async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
-        if self._injects("clock"):
+        if self._is_for_failpoints(condition):
             await self._members[node].failpoints.lift(condition)
-            return Evidence()
-        return await self._clocks[node].lift(condition)
+        elif node in self._clocks:
+            return await self._clocks[node].lift(condition)
+        return Evidence()
 
     async def heal_clock(self, node: NodeId) -> None:
         if self._injects("clock"):
             await self._members[node].failpoints.impose(SteadyClock())
-        elif node in self._clocks:
+        if node in self._clocks:
             await self._clocks[node].heal()
 
     # --- disks -----------------------------------------------------------------
@@ -144,36 +148,42 @@ class Machines(Damaged):
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
         if self._injects("disk"):
             return await self._members[node].failpoints.lift(condition)
-        disk = self._disks[node]
-        did = disk.lift(condition)
-        if not (did.effect and disk.has_failed):
-            return did
-        over = deadline_after(STEADY_S)  # The node may still be exiting because of the error.
-        while self._runs(node) and not over():
-            await pause(_POLL_INTERVAL_S)
-        if not self._runs(node):
-            return together((did, Evidence(f"{node} had exited")))
-        if not disk.conditions:
-            self._forget_disk_errors(node)
-        return did
+        did = self._disks[node].lift(condition)
+        has_exited = self._had_disk_error(node) and not self._runs(node)
+        return together((did, Evidence(f"{node} had exited"))) if has_exited else did
 
     async def repair_disk(self, node: NodeId) -> None:
         failpoints = self._members[node].failpoints
         for condition in failpoints.conditions:
-            if not isinstance(condition, CLOCK_CONDITIONS):
+            if not isinstance(condition, Drifting):
                 await failpoints.lift(condition)
         for condition in self._disks[node].conditions if node in self._disks else ():
             await self.lift_from_disk(node, condition)
 
     def _had_disk_error(self, node: str) -> bool:
         """Return whether an injected error may explain what ``node`` logs, and its exit."""
-        return node in self._disks and self._disks[NodeId(node)].has_failed
+        self.logs.catch_up(node)
+        return node in self._disks and self._disks[NodeId(node)].failed_at is not None
 
     def _forget_disk_errors(self, node: NodeId) -> None:
         """Hold ``node`` responsible again for what it does from now on."""
         if self._had_disk_error(node):
             self._logs.skip(node)
-            self._disks[node].has_failed = False
+            self._disks[node].failed_at = None
+
+    def acknowledged(self, node: NodeId, sent_ns: int) -> None:
+        if node in self._disks and self._disks[node].has_recovered_by(sent_ns):
+            self.logs.catch_up(node)
+            if self._disks[node].has_recovered_by(sent_ns):
+                self._forget_disk_errors(node)
+
+    def excuse(self, *nodes: NodeId) -> str:
+        for node in nodes:
+            if node in self._supervisors and (what := self._supervisors[node].side_effect):
+                return f"Hearsay may have caused the trouble of {node}: {what}"
+            if self._had_disk_error(node):
+                return f"{node} may still be shutting down after an injected disk error"
+        return ""
 
     # --- crashes ---------------------------------------------------------------
 
@@ -209,7 +219,7 @@ class Machines(Damaged):
             await self._crashes[node].arm(moment, count, files)
 
     async def let_live(self, node: NodeId) -> Evidence:
-        if node in self._crashes:
+        if node in self._crashes and not self._injects("crash"):
             return await self._crashes[node].report()
         await self._members[node].failpoints.disarm()
         return Evidence(effect=not self._runs(node))
@@ -219,13 +229,9 @@ class Machines(Damaged):
     async def tear_log(self, node: NodeId) -> Evidence:
         if overrides(self.guarded.system, "damage"):
             return await self._damage(node, "tear")
-        files, process = self._files[node], self._members[node].process
-        among: Collection[Path] | None = None
-        if files.patterns == System.files and process is not None:
-            # A file that is written once and then renamed is never torn; a log is kept open.
-            among = await asyncio.to_thread(tree.writing, process.pid) if process.running else ()
+        did = await self._crashes[node].tear(self._damage_rng)
         await self.kill(node)
-        return await asyncio.to_thread(files.tear, self._damage_rng, among)
+        return did
 
     async def flip_bit(self, node: NodeId) -> Evidence:
         if overrides(self.guarded.system, "damage"):

@@ -10,16 +10,15 @@ import os
 import random
 import shutil
 import stat
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.quantities import format_count
 from hearsay.nemesis.globs import anywhere
 from hearsay.system_under_test.control import Evidence
-from hearsay.systems.faults.originals import Originals, Overwrite, is_linked
+from hearsay.systems.faults.originals import Originals, Overwrite, own_files
 
 OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
@@ -32,10 +31,6 @@ SPARED: Final = 1 << 14
 
 A file that has grown little is spared less: if the run added 1,000 bytes, about the last 500.
 """
-TORN_MAX: Final = 4
-"""The most bytes that a simulated torn write appends: too few to be a whole record."""
-AHEAD_MIN: Final = 4096
-"""This many zeros at the end of a file mean that its space was preallocated."""
 CONTEXT: Final = 16
 """A flipped bit is known again by this many bytes around it."""
 NAMED_MAX: Final = 3
@@ -121,46 +116,17 @@ class NamedFiles:
         self.originals.empty_directory()
         return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
 
-    def tear(self, rng: random.Random, among: Collection[Path] | None = None) -> Evidence:
-        """Simulate a torn write: append a partial record to the most recently modified file.
-
-        The appended bytes are a copy of the first bytes that the node wrote to the file in this
-        run, because those are known to start a record.  If ``among`` is given, these are the files
-        that the node had open for writing, and no other is taken for a log.
-        """
-        if not (found := self.find()):
-            return self._nothing()
-        if not (found := [path for path in found if among is None or path in among]):
-            why = "the node had no file open for writing; name its logs in System.target_files"
-            return Evidence(f"did not tear a write: {why}", effect=False)
-        path = max(found, key=lambda path: path.stat().st_mtime_ns)
-        name, size = path.relative_to(self._directory), path.stat().st_size
-        if _is_preallocated(path):
-            return Evidence(
-                f"did not tear a write in {name}: the file is preallocated, so the end of its data"
-                " is unknown",
-                effect=False,
-            )
-        with path.open("r+b") as file:
-            before = self._before.get(path, 0)
-            file.seek(before if before < size else 0)
-            part = file.read(rng.randint(1, TORN_MAX))
-            file.seek(0, os.SEEK_END)
-            file.write(part)
-        torn = format_count(len(part), "byte")
-        return Evidence(f"left {torn} of an unfinished write at the end of {name}", True)
-
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.
 
-        The node's output is left out, and so is a file that is reached through a link, since it may
-        be somebody else's.
+        The node's output is left out, and so is a file that is reached through a link or a mount,
+        since it may be somebody else's.
         """
         patterns = (anywhere(glob),) if glob else self.patterns
         below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
         matching = {path for each in below for path in self._directory.glob(each)}
-        node_files = matching - {self._directory / OUTPUT}
-        return sorted(path for path in node_files if _size(path) and not is_linked(path))
+        node_files = matching & own_files(self._directory) - {self._directory / OUTPUT}
+        return sorted(filter(_size, node_files))
 
     def _written(self, glob: str) -> dict[Path, range]:
         """Return the offsets of the data in the files that the node has written during the run.
@@ -199,7 +165,7 @@ class NamedFiles:
         patterns = " or ".join(map(repr, (glob,) if glob else self.patterns))
         return Evidence(
             f"damaged nothing: the node has not written to any file in {self._directory} that"
-            f" matches {patterns} (links are not followed)",
+            f" matches {patterns} (links and mounts are not followed)",
             effect=False,
         )
 
@@ -211,11 +177,6 @@ def _size(path: Path) -> int:
     except FileNotFoundError:
         return 0
     return known.st_size if stat.S_ISREG(known.st_mode) else 0
-
-
-def _is_preallocated(path: Path) -> bool:
-    """Return whether ``path`` ends in so many zeros that they must be preallocated space."""
-    return _size(path) - content_size(path) >= AHEAD_MIN
 
 
 def content_size(path: Path) -> int:

@@ -19,7 +19,7 @@ from hearsay.systems.interface.fault import fault_methods
 from hearsay.systems.interface.node import Node
 from hearsay.systems.member import Member
 from hearsay.systems.user_code import UserThread
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.wall_clock import loop_deadline, pause
 
 READMISSION_MAX_S: Final = 15.0
 _RETRY_INTERVAL_S: Final = 0.25
@@ -127,7 +127,7 @@ class Operator:
 
     async def readmit(self, nodes: Collection[NodeId]) -> str:
         said = []
-        over = deadline_after(READMISSION_MAX_S)
+        over = loop_deadline(READMISSION_MAX_S)
         for node in (node for node in nodes if node in self._removed):
             while True:
                 did = await self._order(self.guarded.system.add_node, node, f"{node} was added")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import shutil
+import stat
 import subprocess
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from hearsay import mounts
 from hearsay.errors import EnvironmentFailure
 
 
@@ -26,13 +27,11 @@ class Overwrite:
 
     def revert(self) -> bool:
         """Put the original back and return true, unless the node has changed these bytes."""
-        with suppress(OSError):
-            if not is_linked(self.path):
-                with self.path.open("rb") as file:
-                    file.seek(self.offset)
-                    if file.read(len(self.damaged)) == self.damaged:
-                        self._write(self.original)
-                        return True
+        with suppress(OSError), self.path.open("rb") as file:
+            file.seek(self.offset)
+            if file.read(len(self.damaged)) == self.damaged:
+                self._write(self.original)
+                return True
         return False
 
     def _write(self, content: bytes) -> None:
@@ -84,12 +83,8 @@ class Originals:
             raise EnvironmentFailure(f"cannot copy {self._directory}: {done.stderr.strip()}")
 
     def empty_directory(self) -> None:
-        """Delete all that the node has in its directory; links are deleted, not followed."""
-        for entry in self._entries(self._directory):
-            if entry.is_dir() and not entry.is_symlink():
-                shutil.rmtree(entry)
-            else:
-                entry.unlink()
+        """Delete all that the node has in its directory, but nothing behind a link or a mount."""
+        mounts.empty(self._directory, but=[self._directory / name for name in self._foreign])
 
     def accept(self) -> None:
         """Note that the node runs with the damage, which may spread from now on."""
@@ -102,8 +97,7 @@ class Originals:
         self._is_scarred |= not all(reverted)
         if needs_copy := self._copy.exists() and (self._has_lost or not all(reverted)):
             self.empty_directory()
-            for entry in self._entries(self._copy):
-                entry.rename(self._directory / entry.name)
+            mounts.move_into(self._directory, self._copy)
             self._revert()  # Some patches may be older than the copy.
         self._drop_copy()
         self._patches.clear()
@@ -111,20 +105,15 @@ class Originals:
         return needs_copy or any(reverted)
 
     def _revert(self) -> list[bool]:
-        return [patch.revert() for patch in reversed(self._patches)]
+        own = own_files(self._directory)
+        return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
 
     def _drop_copy(self) -> None:
         self._has_lost = False
-        if self._copy.exists():
-            shutil.rmtree(self._copy)
-
-    def _entries(self, directory: Path) -> list[Path]:
-        return [entry for entry in directory.iterdir() if entry.name not in self._foreign]
+        mounts.remove(self._copy)
 
 
-def is_linked(path: Path) -> bool:
-    """Return whether a symbolic link lies on the absolute ``path``, or the file has other names."""
-    try:
-        return path.resolve() != path or path.stat().st_nlink > 1
-    except FileNotFoundError:
-        return False
+def own_files(directory: Path) -> set[Path]:
+    """Return the regular files below ``directory`` that have no other name, and are not mounted."""
+    found = mounts.walk(directory).items()
+    return {path for path, it in found if stat.S_ISREG(it.st_mode) and it.st_nlink == 1}

@@ -14,26 +14,29 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from hearsay.systems.faults.executable import sections, segments, string_at
+from hearsay.system_under_test.names import PPM
+from hearsay.systems.supervisor.executable import sections, segments, string_at
 
 STUB: Final = bytes.fromhex(
-    "f30f1efaeb2000000000000000000000f30f1efaeb3800000000000000000000f30f1efaeb5c83ff0c731bb8"
-    "f30800000fa3f8731156e85c0000005e4889064889560831c0c3b8e40000000f05c3574885f6740931ffb860"
-    "0000000f05bf00000000e8300000005f4885ff741248890789d031d2b9e8030000f7f14889470831c0c357bf"
-    "00000000e80a0000005f4885ff7403488907c34189f84883ec10bf010000004889e6b8e40000000f05415958"
-    "4d69c900ca9a3b4901c14c8b159f0000004d39d17c23bf59415348488d358e000000b89e0000000f0585c074"
-    "dd83f8fc74d84c8b1577000000488b35780000004c89c84829f07d0231c04801c6480faf05730000004899b9"
-    "40420f0048f7f94801f048030557000000b921080000440fa3c173094803055d000000eb0f483b054c000000"
-    "480f4c05440000004c3b151d0000000f8571ffffff488d0d400000004a0304c131d2b900ca9a3b48f7f1c3cc"
+    "f30f1efaeb2000000000000000000000f30f1efaeb3f00000000000000000000f30f1efaeb6383ff0c731bb8"
+    "f30b00000fa3f8731156e8630000005e4889064889560831c0c3b8e4000000ba594153480f0531d2c3574885"
+    "f6740931ffb8600000000f05bf00000000e8300000005f4885ff741248890789d031d2b9e8030000f7f14889"
+    "470831c0c357bf00000000e80a0000005f4885ff7403488907c34189f84883ec10bf010000004889e6ba5941"
+    "5348b8e40000000f054159584d69c900ca9a3b4901c14c8b15a30000004d39d17c23bf59415348488d359200"
+    "0000b89e0000000f0585c074dd83f8fc74d84c8b157b000000488b357c0000004c89c84829f07d0231c04801"
+    "c6480faf05770000004899b940420f0048f7f94801f04803055b000000b921090000440fa3c1730948030561"
+    "000000eb0f483b0550000000480f4c05480000004c3b15210000000f8571ffffff488d0d440000004a0304c1"
+    "31d2b900ca9a3b48f7f1c3cccccccccc"
 )
 """The machine code of ``vdso.s``."""
 ASK: Final = 0x48534159
 """The stub calls ``arch_prctl(ASK, address of its lease)`` when its lease has run out."""
 CLOCKS: Final = range(12)
 """The numbers of the kernel's clocks, from CLOCK_REALTIME to CLOCK_TAI."""
+WALL_CLOCKS: Final = frozenset({0, 5, 8, 11})
+STEADY_CLOCKS: Final = frozenset({1, 4, 6, 7, 9})
 
 _ENTRIES: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
 """Where each function begins in the stub."""
@@ -62,6 +65,12 @@ class TimeLease(NamedTuple):
     def pack(self) -> bytes:
         return struct.pack("<6q", *self)
 
+    def shown(self, now: int, *, is_wall: bool = False) -> int:
+        """Compute what the stub shows at the true time ``now``, without the clock's origin."""
+        gained = abs((now - self.since) * self.ppm) // PPM  # The stub rounds towards zero.
+        time = now + self.error + (gained if self.ppm > 0 else -gained)
+        return time + self.wall if is_wall else max(time, self.floor)
+
 
 NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0, 0)
 
@@ -73,27 +82,12 @@ class Edit(NamedTuple):
     data: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class VdsoPatch:
-    """The edits for one kernel's vDSO.
-
-    Attributes:
-        stub: Adds the stub with its data.
-        jumps: Lead every caller of the three functions to the stub.
-        symbol: Leads only those to the stub who have yet to look up ``clock_gettime``.
-    """
-
-    stub: Edit
-    jumps: tuple[Edit, ...]
-    symbol: Edit
-
-
 class UnknownLayout(Exception):
     """A vDSO cannot be patched; the message says what it lacks."""
 
 
-def plan_patch(image: bytes, origins: Sequence[int]) -> VdsoPatch:
-    """Return the edits for the vDSO ``image``.
+def plan_patch(image: bytes, origins: Sequence[int]) -> tuple[Edit, ...]:
+    """Return the edits for the vDSO ``image``: the stub with its data, and then the jumps to it.
 
     ``origins`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
     clock.
@@ -105,9 +99,9 @@ def plan_patch(image: bytes, origins: Sequence[int]) -> VdsoPatch:
     at = (len(image) - len(stub)) & ~15
     if at < max(segment.end for segment in segments(image)):
         raise UnknownLayout(f"has no room for {len(stub)} more bytes")
-    jumps, symbols = [], {}
+    edits = [Edit(at, stub)]
     for function, entry in _ENTRIES.items():
-        symbols[function], start, size = _find(image, function)
+        start, size = _find(image, function)
         end = start + size
         if image.startswith(_ENDBR64, start):  # An indirect call must land on this instruction.
             start += len(_ENDBR64)
@@ -115,15 +109,12 @@ def plan_patch(image: bytes, origins: Sequence[int]) -> VdsoPatch:
         # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
         if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
             raise UnknownLayout(f"has no room for a jump in {function}")
-        jumps.append(Edit(start, _JUMP.pack(0xE9, at + entry - after)))
-    address = struct.pack("<Q", at + _ENTRIES["clock_gettime"])
-    return VdsoPatch(
-        stub=Edit(at, stub), jumps=tuple(jumps), symbol=Edit(symbols["clock_gettime"] + 8, address)
-    )
+        edits.append(Edit(start, _JUMP.pack(0xE9, at + entry - after)))
+    return tuple(edits)
 
 
-def _find(image: bytes, function: str) -> tuple[int, int, int]:
-    """Return the offset of a function's symbol, the offset of its code, and the size of that."""
+def _find(image: bytes, function: str) -> tuple[int, int]:
+    """Return the offset and the size of a function's code."""
     named = sections(image)
     if (symbols := named.get(b".dynsym")) and (names := named.get(b".dynstr")):
         for at in range(symbols.start, symbols.end, _SYMBOL.size):
@@ -131,5 +122,5 @@ def _find(image: bytes, function: str) -> tuple[int, int, int]:
             if string_at(image, names.start + name) == f"__vdso_{function}".encode():
                 if start + size > len(image):
                     raise UnknownLayout("is not linked to address 0")
-                return at, start, size
+                return start, size
     raise UnknownLayout(f"has no function {function}")

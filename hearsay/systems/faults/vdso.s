@@ -11,8 +11,8 @@
         .set REALTIME, 0
         .set MONOTONIC, 1
         .set CLOCKS, 12
-        .set WALL_CLOCKS, 1<<0 | 1<<5 | 1<<11
-        .set STEADY_CLOCKS, 1<<1 | 1<<4 | 1<<6 | 1<<7
+        .set WALL_CLOCKS, 1<<0 | 1<<5 | 1<<8 | 1<<11
+        .set STEADY_CLOCKS, 1<<1 | 1<<4 | 1<<6 | 1<<7 | 1<<9
 
         .text
         .org 0
@@ -39,7 +39,9 @@ clock_gettime:                          # (edi: clock, rsi: struct timespec *)
         xor eax, eax
         ret
 1:      mov eax, SYS_CLOCK_GETTIME      # Clocks of processor time stay right.
+        mov edx, ASK
         syscall
+        xor edx, edx
         ret
 
 gettimeofday:                           # (rdi: struct timeval * or 0, rsi: struct timezone * or 0)
@@ -78,6 +80,7 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
         sub rsp, 16
         mov edi, MONOTONIC
         mov rsi, rsp
+        mov edx, ASK                    # Without this mark, the supervisor would answer.
         mov eax, SYS_CLOCK_GETTIME
         syscall
         pop r9

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.systems.supervisor.numbers import ARCHITECTURES, Architecture
 
@@ -17,29 +17,45 @@ _ALLOW: Final = 0x7FFF0000
 _X32: Final = 0x40000000
 """The two highest bits of the number of a call that an x32 program makes."""
 _MS_SYNC: Final = 4
+_LOW_BITS: Final = 0xFFFF_FFFF
+
+
+class _Test(NamedTuple):
+    """Argument no. ``argument`` has one of the bits of ``value``; or else: is not ``value``."""
+
+    argument: int
+    value: int
+    is_mask: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Trap:
-    """The system call ``name``; given ``bits``, only if argument no. ``argument`` has one of them.
-
-    Only the lower 32 bits of an argument can be tested.
-    """
+    """The system call ``name``, if its arguments pass all ``tests``; these see 32 bits of each."""
 
     name: str
-    argument: int = 0
-    bits: int = 0
+    tests: tuple[_Test, ...] = ()
 
     def __post_init__(self) -> None:
         assert self.name in ARCHITECTURES["x86_64"].numbers, f"no number is known for {self.name}"
 
+    def when(self, argument: int, bits: int = _LOW_BITS) -> Trap:
+        """Trap only the calls whose argument no. ``argument`` has one of ``bits``."""
+        return Trap(self.name, (*self.tests, _Test(argument, bits, is_mask=True)))
+
+    def unless(self, argument: int, value: int) -> Trap:
+        """Spare the calls whose argument no. ``argument`` is ``value``."""
+        return Trap(self.name, (*self.tests, _Test(argument, value, is_mask=False)))
+
     def catches(self, arguments: Sequence[int]) -> bool:
-        return not self.bits or bool(arguments[self.argument] & self.bits)
+        return all(
+            arguments[at] & value if is_mask else arguments[at] & _LOW_BITS != value
+            for at, value, is_mask in self.tests
+        )
 
 
 def traps_of(names: Iterable[str]) -> tuple[Trap, ...]:
     """Return a trap for each of these calls; for ``msync`` only if it waits for the disk."""
-    return tuple(Trap(name, 2, _MS_SYNC) if name == "msync" else Trap(name) for name in names)
+    return tuple(Trap(name).when(2, _MS_SYNC) if name == "msync" else Trap(name) for name in names)
 
 
 def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
@@ -63,9 +79,13 @@ def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
         if trap.name not in architecture.numbers:
             continue
         then = [notify]
-        if trap.bits:
-            argument = _instruction(_LOAD, _ARGUMENTS_AT + 8 * trap.argument)
-            then = [argument, _instruction(_IF_ANY_BIT, trap.bits, no=1), notify]
+        for at, value, is_mask in trap.tests:
+            test = (
+                _instruction(_IF_ANY_BIT, value, no=len(then))
+                if is_mask
+                else _instruction(_IF_EQUAL, value, yes=len(then))
+            )
+            then = [_instruction(_LOAD, _ARGUMENTS_AT + 8 * at), test, *then]
         is_it = _instruction(_IF_EQUAL, architecture.numbers[trap.name], no=len(then))
         program += [number, is_it, *then]
     return b"".join((*program, allow))

@@ -1,10 +1,11 @@
-"""Put this process under a supervisor.  The launcher does so just before it becomes the node.
+"""Put this process under a supervisor.  The launcher does so before it starts the node.
 
 Every start of a node waits for this module's imports, so it has few.
 """
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import errno
 import os
@@ -18,6 +19,7 @@ from hearsay.systems.supervisor.numbers import native
 KILLABLE: Final = b"killable"
 """Sent with the listener if only a fatal signal interrupts a call that the supervisor holds."""
 _INTERRUPTIBLE: Final = b"interruptible"
+SIGN_OFF: Final = 1 << 30
 
 _PR_SET_NO_NEW_PRIVS: Final = 38
 _SET_MODE_FILTER: Final = 1
@@ -43,6 +45,12 @@ def submit(channel: int, program: bytes) -> None:
     with socket.socket(fileno=channel) as supervisor:
         socket.send_fds(supervisor, [kind], [listener])
     os.close(listener)
+
+
+def sign_off() -> None:
+    """Make a last trapped call, which shows the supervisor whether it has missed the one before."""
+    with contextlib.suppress(OSError):  # There is no such operation.
+        call_libc("syscall", native().numbers["seccomp"], SIGN_OFF, 0, 0)
 
 
 def _install(program: bytes, flags: int) -> int:

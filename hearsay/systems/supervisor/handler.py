@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
@@ -20,12 +20,13 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """The call waits for ``seconds``, or until ``Supervisor.release``; then it is passed on.
+    """The call waits for ``seconds``, and ``then`` decides anew; by default it is passed on.
 
     With ``math.inf`` it waits until its process is killed. Other calls are served meanwhile.
     """
 
     seconds: float
+    then: Callable[[], Decision] = lambda: None
 
 
 Decision: TypeAlias = Answer | Hold | None

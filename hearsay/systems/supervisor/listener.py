@@ -25,11 +25,17 @@ FOREIGN: Final = "foreign"
 
 
 class SeccompListener:
-    """The supervisor's end of a filter. A *cookie* identifies a call until it is answered."""
+    """The supervisor's end of a filter. A *cookie* identifies a call until it is answered.
+
+    Attributes:
+        has_missed: True if a signal interrupted the call before the one that was received last.
+    """
 
     def __init__(self, descriptor: int, *, is_killable: bool) -> None:
         """Own ``descriptor``; ``is_killable`` says that only fatal signals interrupt its calls."""
         self.descriptor: Final = descriptor
+        self.has_missed = False
+        self._cookie: int | None = None
         self._is_killable = is_killable
         self._audit, self._numbers = native()
         self._names = {number: name for name, number in self._numbers.items()}
@@ -46,6 +52,9 @@ class SeccompListener:
             return None
         fields = _NOTIFICATION.unpack(notification)
         cookie, thread, number, audit = fields[:4]
+        # The kernel numbers the calls, and silently drops one that is interrupted in the queue.
+        self.has_missed = self._cookie not in (None, cookie - 1)
+        self._cookie = cookie
         name = self._names.get(number, FOREIGN) if audit == self._audit else FOREIGN
         return cookie, SystemCall(name, thread, fields[4:])
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
     "write": (1, 64),
     "open": (2, None),
+    "mmap": (9, 222),
     "pwrite64": (18, 68),
     "writev": (20, 66),
     "msync": (26, 227),
@@ -23,14 +24,14 @@ _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
     "creat": (85, None),
     "link": (86, None),
     "unlink": (87, None),
-    "gettimeofday": (96, 169),
     "arch_prctl": (158, None),
     "sync": (162, 81),
     "tkill": (200, 130),
-    "time": (201, None),
     "futex": (202, 98),
-    "io_setup": (206, 0),
+    "io_submit": (209, 2),
+    "timer_settime": (223, 110),
     "clock_gettime": (228, 113),
+    "clock_nanosleep": (230, 115),
     "openat": (257, 56),
     "mkdirat": (258, 34),
     "unlinkat": (263, 35),
@@ -38,6 +39,7 @@ _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
     "linkat": (265, 37),
     "splice": (275, 76),
     "fallocate": (285, 47),
+    "timerfd_settime": (286, 86),
     "pwritev": (296, 70),
     "syncfs": (306, 267),
     "renameat2": (316, 276),
@@ -46,6 +48,7 @@ _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
     "pwritev2": (328, 287),
     "io_uring_setup": (425, 425),
     "openat2": (437, 437),
+    "futex_waitv": (449, 449),
 }
 """Each call's number on x86-64 and on arm64, which lacks the oldest calls."""
 

@@ -9,26 +9,35 @@ import socket
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Final, NamedTuple
 
+from hearsay.system_under_test.names import SECOND
 from hearsay.system_under_test.processes.errors import OutOfControl
 from hearsay.systems.supervisor.call import SystemCall
+from hearsay.systems.supervisor.executable import is_go
 from hearsay.systems.supervisor.filter import Trap, compile_filter
-from hearsay.systems.supervisor.hand_over import KILLABLE
-from hearsay.systems.supervisor.handler import Answer, Handler, Hold
+from hearsay.systems.supervisor.hand_over import KILLABLE, SIGN_OFF
+from hearsay.systems.supervisor.handler import Decision, Handler, Hold
 from hearsay.systems.supervisor.listener import FOREIGN, SeccompListener
 from hearsay.systems.supervisor.numbers import native
 from hearsay.wall_clock import RunClock
 
-_RELEASE: Final = b"release"
 _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32
+AFTERMATH_NS: Final = 10 * SECOND
+"""For how long a side effect may explain the trouble of a node."""
+_INTERRUPTED: Final = (
+    "a signal arrived while one of its system calls waited for Hearsay's supervisor; that call may"
+    " have failed with EINTR, unless the signal's handler has SA_RESTART"
+)
 
 
 class _Held(NamedTuple):
-    """A call that goes on to handler no. ``turn`` when the supervisor's clock shows ``due`` ns."""
+    """A call that goes to ``then`` at ``due`` ns, and from there to handler no. ``turn``."""
 
     due: float
+    then: Callable[[], Decision]
     listener: SeccompListener
     cookie: int
     call: SystemCall
@@ -62,7 +71,9 @@ class Supervisor:
             for name in dict.fromkeys(trap.name for trap in its):
                 named = [trap for trap in its if trap.name == name]
                 self._chains.setdefault(name, []).append((handler, named))
-        self.filter: Final = compile_filter((trap for _, its in traps for trap in its), native())
+        wanted = (trap for _, its in traps for trap in its)
+        self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
+        self._side_effect = (0, "")
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._listeners: dict[int, SeccompListener] = {}
         self._held: list[_Held] = []
@@ -76,10 +87,14 @@ class Supervisor:
         """The descriptor that the node's launcher inherits and passes to ``hand_over.submit``."""
         return self._channel.fileno()
 
-    def release(self) -> None:
-        """Pass on all calls that are being held."""
-        with suppress(OSError):  # The thread has ended.
-            self._channel.send(_RELEASE)
+    @property
+    def side_effect(self) -> str:
+        """What supervision has lately done to the node that no fault called for; mostly nothing."""
+        time, words = self._side_effect
+        return words if self._clock.now() - time < AFTERMATH_NS else ""
+
+    def forget_side_effect(self) -> None:
+        self._side_effect = (0, "")
 
     def close(self) -> None:
         """End the thread. End the node first: from now on its trapped calls fail with ENOSYS."""
@@ -112,7 +127,11 @@ class Supervisor:
                 self._listeners.pop(descriptor).close()
                 self._held = [held for held in self._held if held.listener is not listener]
             elif (received := listener.receive()) is not None:
-                self._decide(listener, *received, 0)
+                cookie, call = received
+                # Go has SA_RESTART on all its handlers, and gets signals all the time.
+                if listener.has_missed and not _runs_go(call):
+                    call.side_effect = _INTERRUPTED
+                self._decide(listener, cookie, call)
         if self._held:
             self._pass_on(math.inf if self._has_failed else self._clock.now())
         return True
@@ -125,8 +144,6 @@ class Supervisor:
                 descriptors[0], is_killable=message == KILLABLE
             )
             self._poll.register(descriptors[0], select.POLLIN)
-        elif message == _RELEASE:
-            self._pass_on(math.inf)
         elif message != _CLOSE:
             raise OutOfControl(f"cannot supervise {self._node}: too many files are open")
         return message != _CLOSE
@@ -135,35 +152,50 @@ class Supervisor:
         """Pass on the held calls that are due at ``now``."""
         due = [held for held in self._held if held.due <= now]
         self._held = [held for held in self._held if held.due > now]
-        for _, listener, cookie, call, turn in due:
+        for _, then, listener, cookie, call, turn in due:
             if listener.waits(cookie):
-                self._decide(listener, cookie, call, turn)
+                self._decide(listener, cookie, call, turn, then)
 
-    def _decide(self, listener: SeccompListener, cookie: int, call: SystemCall, first: int) -> None:
-        """Show a call to its handlers, from no. ``first`` on, until one answers or holds it."""
-        answer: Answer | None = None
-        chain = () if self._has_failed else self._chains.get(call.name, ())
+    def _decide(
+        self,
+        listener: SeccompListener,
+        cookie: int,
+        call: SystemCall,
+        turn: int = 0,
+        first: Callable[[], Decision] = lambda: None,
+    ) -> None:
+        """Ask ``first``, and then the handlers from no. ``turn`` on, until one answers or holds."""
+        decision: Decision = None
         if call.name == FOREIGN:
             why = "it runs a 32-bit program; use a 64-bit build"
             self._fail(OutOfControl(f"cannot supervise {self._node}: {why}"))
         try:
-            for turn, (handler, traps) in enumerate(chain[first:], first + 1):
-                if any(trap.catches(call.arguments) for trap in traps):
-                    decision = handler.handle(call)
-                    if isinstance(decision, Hold):
-                        due = self._clock.now() + decision.seconds * 1e9
-                        self._held.append(_Held(due, listener, cookie, call, turn))
-                        return
-                    if (answer := decision) is not None:
-                        break
+            if not self._has_failed:
+                decision, chain = first(), self._chains.get(call.name, [])
+                while decision is None and turn < len(chain):
+                    (handler, traps), turn = chain[turn], turn + 1
+                    if any(trap.catches(call.arguments) for trap in traps):
+                        decision = handler.handle(call)
         except OSError as error:
             if listener.waits(cookie):
                 self._fail(OutOfControl(f"cannot supervise {call.name} of {self._node}: {error}"))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.
             self._fail(error)
-        listener.answer(cookie, call, answer)
+        if call.side_effect:
+            self._side_effect, call.side_effect = (self._clock.now(), call.side_effect), ""
+        if isinstance(decision, Hold):
+            due = self._clock.now() + decision.seconds * 1e9
+            self._held.append(_Held(due, decision.then, listener, cookie, call, turn))
+        else:
+            listener.answer(cookie, call, decision)
 
     def _fail(self, error: Exception) -> None:
         if not self._has_failed:
             self._has_failed = True
             self._on_failure(error)
+
+
+def _runs_go(call: SystemCall) -> bool:
+    with suppress(OSError):  # The caller was killed, or does not let us look.
+        return call.look(lambda: is_go(Path(f"/proc/{call.thread}/exe")))
+    return False

@@ -58,7 +58,7 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     rng = random.Random(f"{seed}/{node}")
     faults = None if arguments.faults is None else NodeSideFaults(arguments.data, arguments.faults)
     server = NodeServer(
-        configuration, node, directory, rng, mutant, rebuild=arguments.rebuild, faults=faults
+        configuration, node, directory, rng, mutant, rebuild_as=arguments.rebuild, faults=faults
     )
 
     def stop() -> None:
@@ -96,14 +96,15 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
     parser.add_argument(
         "--rebuild",
-        action="store_true",
+        type=int,
+        metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
         help="restore this node's lost or damaged data from the other nodes",
     )
     parser.add_argument(
         "--faults",
         type=conditions_of,
         metavar="JSON",
-        help="for tests: initial clock and disk faults; the parent process may send later ones",
+        help="for tests: initial clock and disk faults; its ancestors may send later ones",
     )
     parser.add_argument("--quiet", action="store_true", help="print nothing when the node is ready")
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)

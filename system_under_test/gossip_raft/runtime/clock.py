@@ -6,13 +6,13 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from hearsay.system_under_test.machine import ClockCondition, Strobing
+from hearsay.system_under_test.machine import Drifting
 from hearsay.system_under_test.names import Nanos
 from hearsay.system_under_test.wrong_clock import WrongClock
 
 
 def seconds_since_1970() -> int:
-    """Return the Unix time in seconds. A node that lost its disk uses it as its incarnation."""
+    """Return the Unix time in seconds. It is the incarnation of a node that lost its disk."""
     return int(time.time())
 
 
@@ -58,13 +58,13 @@ class MonotonicClock:
     def _set_timer(self, time: Nanos) -> None:
         self.cancel()
         self._timer_at = time
-        # asyncio reads the same clock, but in float seconds, which are rounded. A microsecond
-        # more makes sure that the timer is not early.
-        due = self._true_time(time) / 1e9 + 1e-6
-        self._timer = asyncio.get_running_loop().call_at(due, self._fire)
+        # asyncio has float seconds, which are rounded. A microsecond more makes sure that the timer
+        # is not early.
+        seconds = (self._true_time(time) - monotonic_now()) / 1e9 + 1e-6
+        self._timer = asyncio.get_running_loop().call_later(seconds, self._fire)
 
     def _true_time(self, time: Nanos) -> int:
-        """Return the event loop's time at which this clock shows ``time``."""
+        """Return the true time at which this clock shows ``time``."""
         return time
 
     def _fire(self) -> None:
@@ -78,7 +78,7 @@ class MonotonicClock:
 
 
 class FaultyClock(MonotonicClock):
-    """A monotonic clock into which faults can be injected: offsets, drift and jumps."""
+    """A monotonic clock that can be made to run too fast or too slow; it never jumps."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -93,13 +93,11 @@ class FaultyClock(MonotonicClock):
         true = super().now()
         return self._wrong.show(true) - true
 
-    def impose(self, condition: ClockCondition) -> None:
+    def impose(self, condition: Drifting) -> None:
         self._wrong.impose(condition, super().now())
         self._changed()
-        if isinstance(condition, Strobing):
-            self._flip_later(condition)
 
-    def lift(self, condition: ClockCondition) -> None:
+    def lift(self, condition: Drifting) -> None:
         """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
         self._wrong.lift(condition, super().now())
         self._changed()
@@ -115,11 +113,3 @@ class FaultyClock(MonotonicClock):
     def _changed(self) -> None:
         if self._timer is not None:
             self._set_timer(self._timer_at)
-
-    def _flip_later(self, strobing: Strobing) -> None:
-        asyncio.get_running_loop().call_later(strobing.period_ns / 1e9, self._flip, strobing)
-
-    def _flip(self, strobing: Strobing) -> None:
-        if self._wrong.flip(strobing, super().now()):
-            self._changed()
-            self._flip_later(strobing)

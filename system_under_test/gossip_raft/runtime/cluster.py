@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.core.types import Incarnation
+from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     Configuration,
@@ -108,7 +109,7 @@ class NodeProcess:
             ProcessFailed: It ended or was not ready in time; the message has its last log lines.
         """
         if self._started is None or not self.running:
-            more = ["--rebuild"] if rebuild else []
+            more = ["--rebuild", str(seconds_since_1970())] if rebuild else []
             said = await self._process.start(*self.spec.configure(self._cluster), *more)
             address = f"{host_of(self.spec.address)}:{said['port']}"
             self._started = Started(

@@ -22,7 +22,6 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Network, Recorder, Storage
 from hearsay.system_under_test.gossip_raft.runtime.clock import (
     MonotonicClock,
-    seconds_since_1970,
 )
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
@@ -53,7 +52,7 @@ log = logging.getLogger(__name__)
 class NodeServer:
     """Runs one node with its data in ``directory``, until it is asked to stop or hits an error.
 
-    ``mutant`` gives the node a deliberate bug. If ``rebuild`` is set and the directory is empty or
+    ``mutant`` gives the node a deliberate bug. With ``rebuild_as``, if the directory is empty or
     damaged, the node starts empty and fetches its data from the others. ``faults`` supplies a
     faulty clock, faulty files and crash points; the trace always uses the true time.
     """
@@ -66,7 +65,7 @@ class NodeServer:
         rng: random.Random,
         mutant: Mutant | None = None,
         *,
-        rebuild: bool = False,
+        rebuild_as: Incarnation | None = None,
         faults: NodeSideFaults | None = None,
     ) -> None:
         """Prepare the node without starting it.
@@ -98,7 +97,7 @@ class NodeServer:
             on_full=self._on_full,
             # This exceeds every earlier incarnation: those counted up from 0 or from an earlier
             # time.
-            rebuild_as=Incarnation(seconds_since_1970()) if rebuild else None,
+            rebuild_as=rebuild_as,
             files=None if faults is None else faults.files,
         )
 

@@ -85,6 +85,13 @@ class System:
     async def start(self, node: names.NodeId) -> None:
         del node
 
+    def acknowledged(self, node: names.NodeId, sent_ns: int) -> None:
+        pass
+
+    def excuse(self, *nodes: names.NodeId) -> str:
+        del nodes
+        return ""
+
     async def unreachable(self) -> str | None:
         return None
 

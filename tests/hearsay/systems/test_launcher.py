@@ -15,7 +15,6 @@ import pytest
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.systems import launcher
-from hearsay.systems.faults import fake_time
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
 from hearsay.systems.processes import SystemRunner
@@ -39,7 +38,8 @@ for own_session in (False, True):
 HIDES_A_CHILD = """
 import subprocess, sys
 child = ["-c", "import signal; signal.pause()", sys.argv[2]]
-subprocess.Popen([sys.executable, *child], env={}, start_new_session=True)
+hidden = {"env": {}, "start_new_session": True, "stdin": subprocess.DEVNULL}
+subprocess.Popen([sys.executable, *child], **hidden)
 """
 """A script whose child is hard to find: it has its own Unix session and an empty environment.
 
@@ -135,19 +135,16 @@ async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
     assert list(survivors(mark)) == []
 
 
-async def test_shared_memory_of_libfaketime_goes_with_a_killed_node(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("path", [None, "mine"])
+async def test_a_node_gets_the_users_python_path_and_no_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str | None
 ) -> None:
-    library = fake_time.find_library() or pytest.skip(fake_time.MISSING)
-    monkeypatch.setenv("LD_PRELOAD", str(library))
-    system, mark = run_of(LISTENS, tmp_path)
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    if path is not None:
+        monkeypatch.setenv("PYTHONPATH", path)
+    system, _ = run_of(f"import os; assert os.getenv('PYTHONPATH') == {path!r}{LISTENS}", tmp_path)
     async with system:
-        (pid,) = survivors(mark)
-        files = [Path(name.format(pid)) for name in launcher.FAKETIME_LEFTOVERS]
-        if not all(file.exists() for file in files):
-            pytest.skip("this libfaketime shares no memory")
-        await system.kill(system.nodes[0])
-        assert not any(file.exists() for file in files)
+        assert system.running_nodes()
 
 
 async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: Path) -> None:
@@ -171,7 +168,7 @@ async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: 
 
 @pytest.mark.parametrize("user", ["", CHANGES_USER] if os.getuid() == 0 else [""])
 def test_nothing_survives_a_harness_that_is_killed(tmp_path: Path, user: str) -> None:
-    program = user + STARTS_OTHERS + LISTENS
+    program = HIDES_A_CHILD + user + STARTS_OTHERS + LISTENS
     harness = f"""
 import asyncio
 from pathlib import Path
@@ -193,7 +190,7 @@ asyncio.run(main())
         assert process.stdout.readline() == "ready\n"
         mark = f"mark-of-{tmp_path}"
         found = list(survivors(mark))
-        assert len(found) == 3
+        assert len(found) == 4
         process.send_signal(signal.SIGKILL)
     wait_until_dead(*found)
     assert list(survivors(mark)) == []

@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
 
+from hearsay.mounts import mounted_in, walk
 from hearsay.systems.faults.power import inodes
 from hearsay.systems.faults.power.inodes import Inode, inode_of
 
@@ -80,7 +81,7 @@ class DurableEntries:
         """
         wanted = dict(self._tree(self._root, self._pin(self._root), ()))
         undone, present, originals = set(), {}, {}
-        for path, status in reversed(inodes.walk(self._root).items()):
+        for path, status in reversed(walk(self._root).items()):
             is_file = not stat.S_ISDIR(status.st_mode)
             if self._stays(status, wanted.get(path)) or (is_file and not is_chosen(path)):
                 present[inode_of(status)] = path
@@ -90,8 +91,10 @@ class DurableEntries:
             elif not any(path.iterdir()):
                 path.rmdir()
                 undone.add(path)
+        mounted = mounted_in(self._root)
         for path, inode in wanted.items():
-            if not os.path.lexists(path) and path.parent.is_dir():
+            is_foreign = path.parent.resolve() != path.parent or mounted & set(path.parents)
+            if not os.path.lexists(path) and path.parent.is_dir() and not is_foreign:
                 self._recreate(self._pins[inode], path, present.get(inode))
                 present[inode], originals[inode_of(path.lstat())] = path, inode
                 undone.add(path)
@@ -112,9 +115,10 @@ class DurableEntries:
 
     def _directories(self, top: Path) -> list[Inode]:
         found = []
-        for directory, _, _ in os.walk(top):
+        below = (path for path, status in walk(top).items() if stat.S_ISDIR(status.st_mode))
+        for directory in (top, *below):
             with suppress(FileNotFoundError):
-                found.append(self._pin(Path(directory)))
+                found.append(self._pin(directory))
         return found
 
     def _list(self, directories: Iterable[Inode]) -> _Listings:

@@ -8,7 +8,7 @@ import os
 import resource
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -17,12 +17,20 @@ from hearsay.systems.faults.power.survivors import SECTOR
 Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
 
-_CHUNK: Final = 1 << 20
+CHUNK: Final = 1 << 20
 _SELECTABLE: Final = 1024
 
 
 def inode_of(status: os.stat_result) -> Inode:
     return status.st_dev, status.st_ino
+
+
+def status_of(path: Path) -> os.stat_result | None:
+    """Return ``None`` if there is no such file, or none that the node could open."""
+    try:
+        return path.lstat()
+    except OSError:
+        return None
 
 
 def pin(path: Path) -> int:
@@ -66,16 +74,6 @@ def unlocked(path: Path) -> Iterator[int]:
         path.chmod(mode)
 
 
-def walk(directory: Path) -> dict[Path, os.stat_result]:
-    """Return all that is below ``directory``, parents first; links are not followed."""
-    found = {}
-    for parent, directories, files in os.walk(directory):
-        for name in (*directories, *files):
-            with suppress(FileNotFoundError):
-                found[Path(parent, name)] = Path(parent, name).lstat()
-    return found
-
-
 def mirror(source: int, target: int) -> int:
     """Give ``target`` the size and content of ``source``; return how many bytes were compared."""
     size, compared = os.fstat(source).st_size, 0
@@ -97,8 +95,8 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
     for file in (one, other):  # Preallocated space that was read ahead would count as data.
         os.posix_fadvise(file, 0, 0, os.POSIX_FADV_RANDOM)
     for start, end in _extents(one, other, size):
-        for offset in range(start, end, _CHUNK):
-            length = min(_CHUNK, end - offset)
+        for offset in range(start, end, CHUNK):
+            length = min(CHUNK, end - offset)
             first, second = (os.pread(file, length, offset) for file in (one, other))
             # The kernel goes on with a readahead that the node began, up to the end of the file.
             # Zeros in the first range may really be on the disk, and are dear to read again.

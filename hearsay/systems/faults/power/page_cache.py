@@ -4,8 +4,10 @@
    that it had at or after its last sync; if that is unknown, it is left alone, and the evidence
    says so.
 2. A file is watched from the moment before the node first opens it for writing. Comparing it with
-   a copy finds all changes, also those through ``mmap``, so that no write needs to be trapped.
+   a copy finds all changes, also those through ``mmap``, so that most writes need no attention.
 3. The cache outlives the node's processes. What others change while the node is down is durable.
+4. A loss has taken effect only if it reached the node's *data*, and all of them: the files that the
+   node has written while it served. A lock file proves nothing about a log that lies elsewhere.
 """
 
 from __future__ import annotations
@@ -16,18 +18,22 @@ import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import datetime
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
+from hearsay.mounts import mounted_in, walk
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.systems.faults.power.durable_copy import DurableCopy, Loss
 from hearsay.systems.faults.power.entries import DurableEntries
-from hearsay.systems.faults.power.inodes import Inode, inode_of, walk
+from hearsay.systems.faults.power.inodes import Inode, inode_of, status_of
+from hearsay.systems.supervisor.call import SystemCall, WriteSpan
 
-_WRITTEN_THROUGH: Final = "each write is synced"
 _BEHIND: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
+_OUTSIDE: Final = "outside the node's directory, or mounted there"
 _NAMED_MAX: Final = 4
 
 
@@ -46,7 +52,7 @@ class PageCache:
 
         Args:
             directory: Absolute and resolved. The copies are kept in its parent.
-            is_chosen: Returns whether a power loss may hit a file.
+            is_chosen: Returns whether a file may hold data, wherever it lies.
             clock: Returns seconds.
             loses_entries: Whether creations, renames and deletions need a sync of their directory.
         """
@@ -55,11 +61,13 @@ class PageCache:
         self._clock = clock
         self._entries = DurableEntries(directory) if loses_entries else None
         self._copies: dict[Inode, DurableCopy] = {}
-        self._left_alone: dict[Inode, str] = {}
-        """The reason for each file that cannot be followed in this life."""
-        self._creating: dict[Path, bool] = {}
-        """For each file that is about to be created, whether each write will be synced."""
-        self._inherited: set[Inode] = set()
+        self._uncopied: dict[Inode, str] = {}
+        """The reason for each file of which no copy could be made."""
+        self._creating: set[Path] = set()
+        self._outside: set[Path] = set()
+        """The files out of reach that the node has opened for writing."""
+        self._data: set[Path] = set()
+        self._serves_since = 0.0
         self._at_rest: Mapping[Inode, object] | None = {}
         """While the node is down: the marks by which to see whether a file is changed."""
 
@@ -67,51 +75,72 @@ class PageCache:
     def watched(self) -> Collection[Inode]:
         return tuple(self._copies)
 
-    def wake(self) -> None:
+    def wake(self, now: datetime) -> None:
         """Call this just before the node starts."""
         self.rest()
         for inode, marks in (self._at_rest or {}).items():
             if marks != self._marks(inode):
                 self._copies.pop(inode).close()
-        self._at_rest, self._left_alone = None, {}
-        self._inherited = set(map(inode_of, walk(self._directory).values()))
+        self._at_rest, self._uncopied = None, {}
+        self.serve(now)
         if self._entries is not None:
             self._entries.wake()
+
+    def serve(self, now: datetime) -> None:
+        """Note that the node's start is over: what it writes from ``now`` on is data."""
+        self._serves_since = now.timestamp()
 
     def rest(self) -> None:
         """Call this when the node is dead, before anybody else touches its files."""
         if self._at_rest is None:
             self.find_created()
             self._creating.clear()
+            self._settle()
             self._at_rest = {inode: self._marks(inode) for inode in self._copies}
+            self._data.update(filter(self._holds_data, (*walk(self._directory), *self._outside)))
             if self._entries is not None:
                 self._entries.rest()
 
-    def open(self, path: Path, *, creates: bool, writes_through: bool) -> None:
-        """Note that the node is about to open ``path`` for writing, or to truncate it."""
-        if not writes_through and not path.is_relative_to(self._directory):
-            return
-        if (status := _status(path)) is not None:
-            self._watch(path, status, is_new=False, writes_through=writes_through)
-        elif creates and _status(path.parent) is not None:
-            self._creating[path] = writes_through or self._creating.get(path, False)
+    def open(self, path: Path, *, creates: bool) -> None:
+        """Note that the node is about to open ``path`` for writing."""
+        if not path.is_relative_to(self._directory):
+            self._outside.add(path)
+        elif (status := status_of(path)) is not None:
+            self._watch(path, status, is_new=False)
+        elif creates and status_of(path.parent) is not None:
+            self._creating.add(path)
 
     def find_created(self) -> None:
         """Watch the files that have come into being; call this before noting any other call."""
         for path in tuple(self._creating):
-            if (status := _status(path)) is not None:
-                self._watch(path, status, is_new=True, writes_through=self._creating.pop(path))
+            if (status := status_of(path)) is not None:
+                self._creating.remove(path)
+                self._watch(path, status, is_new=True)
 
     def name(self, old: Path, new: Path, *, moves: bool) -> None:
         """Note that the node is about to rename or link a file."""
-        for path, writes_through in tuple(self._creating.items()):
-            if path.is_relative_to(new) and not writes_through:
-                del self._creating[path]  # What appears there now is not a new, empty file.
-        if moves and self._entries is not None:
+        # What appears there now is not a new, empty file.
+        self._creating = {path for path in self._creating if not path.is_relative_to(new)}
+        if old in self._outside:
+            self._outside.add(new)
+        if moves and self._entries is not None and self._is_within_reach(new):
             self._entries.move(old, new)
 
-    def write_through(self, inode: Inode) -> None:
-        self._leave_alone(inode, _WRITTEN_THROUGH)
+    def copy_of(self, inode: Inode) -> DurableCopy | None:
+        return self._copies.get(inode)
+
+    def write(self, inode: Inode, call: SystemCall, span: WriteSpan) -> None:
+        """Note that the node is about to write to a file that is watched."""
+        if span.is_durable and self._copies[inode].is_resized:
+            self.sync([inode], at_any_cost=True)  # The write takes the file's metadata along.
+        if inode in self._copies:
+            with self._trying(inode):
+                self._copies[inode].write(call, span)
+
+    def fail_sync(self, inode: Inode) -> None:
+        if inode in self._copies:
+            with self._trying(inode):
+                self._copies[inode].fail_sync()
 
     def sync(self, files: Iterable[Inode], *, at_any_cost: bool) -> None:
         """Count the files as synced.  A copy that is too dear just now is left for ``catch_up``."""
@@ -139,6 +168,7 @@ class PageCache:
         self.sync(filter(self.is_behind, self.watched), at_any_cost=at_any_cost)
         if self._at_rest is not None:
             return
+        self._settle()
         if self._entries is not None:
             self._entries.forget_deleted()
         for inode in self.watched:
@@ -157,31 +187,51 @@ class PageCache:
         left_alone = defaultdict(list)
         for path, found, is_shared in self._files():
             inode = originals.get(found, found)
-            if (why := self._why_left_alone(inode, is_shared=is_shared)) is not None:
-                left_alone[why].append(path)
-            elif inode in self._copies:
+            if inode not in self._copies:
+                if path in self._data:
+                    left_alone[self._uncopied.get(inode, _UNSEEN)].append(path)
+            elif is_shared or self.is_behind(inode):
+                left_alone[_SHARED if is_shared else _BEHIND].append(path)
+            else:
                 losses[path] = self._copies[inode].roll_back(path, torn, rng)
+        for path in sorted(self._data & self._outside):
+            if path.exists() and not self._is_within_reach(path):
+                left_alone[_OUTSIDE].append(path)
+        did = self._evidence(losses, undone, left_alone)
         self.close()
-        return self._evidence(losses, undone, left_alone)
+        return did
 
     def close(self) -> None:
         """Count everything as durable, and free the copies.  The node must be dead."""
         while self._copies:
             self._copies.popitem()[1].close()
-        self._at_rest = {}
+        self._at_rest, self._data, self._outside = {}, set(), set()
         if self._entries is not None:
             self._entries.close()
 
-    def _watch(
-        self, path: Path, status: os.stat_result, *, is_new: bool, writes_through: bool
-    ) -> None:
-        inode = inode_of(status)
-        if not stat.S_ISREG(status.st_mode):
-            return
-        if writes_through:
-            self.write_through(inode)
-        elif inode not in self._copies and inode not in self._left_alone:
+    def _is_within_reach(self, path: Path) -> bool:
+        if not path.is_relative_to(self._directory):
+            return False
+        return not any(map(path.is_relative_to, mounted_in(self._directory)))
+
+    def _holds_data(self, path: Path) -> bool:
+        if (status := status_of(path)) is None or not stat.S_ISREG(status.st_mode):
+            return False
+        is_written = status.st_size > 0 and status.st_mtime > self._serves_since
+        return is_written and self._is_chosen(path)
+
+    def _settle(self) -> None:
+        for inode in self.watched:
             with self._trying(inode):
+                self._copies[inode].settle()
+
+    def _watch(self, path: Path, status: os.stat_result, *, is_new: bool) -> None:
+        inode = inode_of(status)
+        if stat.S_ISREG(status.st_mode) and inode not in self._copies:
+            with self._trying(inode):
+                if not self._is_within_reach(path):
+                    self._outside.add(path)
+                    return
                 copy = DurableCopy(path, self._directory.parent)
                 if inode_of(os.fstat(copy.pin)) != inode:  # Another thread has just replaced it.
                     copy.close()
@@ -195,12 +245,9 @@ class PageCache:
         try:
             yield
         except OSError as error:
-            self._leave_alone(inode, f"no copy could be made: {error.strerror}")
-
-    def _leave_alone(self, inode: Inode, why: str) -> None:
-        self._left_alone[inode] = why
-        if inode in self._copies:
-            self._copies.pop(inode).close()
+            self._uncopied[inode] = f"no copy could be made: {error.strerror}"
+            if inode in self._copies:
+                self._copies.pop(inode).close()
 
     def _marks(self, inode: Inode) -> object:
         status = os.fstat(self._copies[inode].pin)
@@ -215,13 +262,6 @@ class PageCache:
         for inode, paths in names.items():
             if chosen := list(filter(self._is_chosen, paths)):
                 yield chosen[0], inode, found[chosen[0]].st_nlink > len(paths)
-
-    def _why_left_alone(self, inode: Inode, *, is_shared: bool) -> str | None:
-        if inode not in self._copies:
-            return self._left_alone.get(inode, None if inode in self._inherited else _UNSEEN)
-        if is_shared:
-            return _SHARED
-        return _BEHIND if self.is_behind(inode) else None
 
     def _evidence(
         self,
@@ -240,21 +280,19 @@ class PageCache:
             said.append(f"lost the new size of {self._list(resized)}")
         if undone:
             said.append(f"lost the changes to the names {self._list(undone)}")
-        effect = bool(said or losses) or _WRITTEN_THROUGH in left_alone
+        reached = self._data & {*losses, *undone}
+        missed = self._data.intersection(chain.from_iterable(left_alone.values()))
         if not said:
-            why = "all was synced" if effect else "no writing to its files could be followed"
+            why = "all was synced" if reached else "no data that it wrote were within reach"
             said.append(f"lost nothing, because {why}")
+        elif not reached:
+            said.append("had written no data since its start")
         said += [f"kept {self._list(paths)} ({why})" for why, paths in left_alone.items()]
-        return Evidence(f"{self._directory.name} {', and '.join(said)}", effect)
+        return Evidence(
+            f"{self._directory.name} {', and '.join(said)}", bool(reached and not missed)
+        )
 
     def _list(self, paths: Sequence[Path]) -> str:
-        named = ", ".join(str(path.relative_to(self._directory)) for path in paths[:_NAMED_MAX])
+        prefix = f"{self._directory}/"
+        named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_NAMED_MAX])
         return named + f" and {len(paths) - _NAMED_MAX:,} more" * (len(paths) > _NAMED_MAX)
-
-
-def _status(path: Path) -> os.stat_result | None:
-    """Return ``None`` if there is no such file, or none that the node could open."""
-    try:
-        return path.lstat()
-    except OSError:
-        return None

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import errno
 import math
+import mmap
 import os
 import random
+import re
 import stat
 import sys
 import threading
@@ -16,14 +18,15 @@ from typing import Final
 
 from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import Evidence, Tearing
+from hearsay.system_under_test.processes import tree
 from hearsay.systems.faults.globs import name_in
-from hearsay.systems.faults.power.inodes import Inode, inode_of
+from hearsay.systems.faults.power.inodes import Inode, inode_of, status_of
 from hearsay.systems.faults.power.page_cache import PageCache
 from hearsay.systems.interface.system import System
-from hearsay.systems.supervisor.call import RENAMES, SYNCS, SystemCall
+from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
-from hearsay.systems.supervisor.handler import Answer, Decision, Handler, Hold
-from hearsay.wall_clock import monotonic_seconds, pause
+from hearsay.systems.supervisor.handler import Answer, Decision, Hold
+from hearsay.wall_clock import monotonic_seconds, pause, utc_now
 
 _FAILING_S: Final = 0.1
 """For how long the nodes live on while no sync returns, as if the disk went first.
@@ -32,13 +35,14 @@ A sync takes so little time that a kill alone would seldom find anything unsynce
 ever catch a program that answers before its sync is through.
 """
 
-_WRITES: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
-_RWF_SYNCS: Final = 2 | 4
-"""``RWF_DSYNC`` and ``RWF_SYNC``."""
-_SYNC_TRAPS: Final = traps_of(SYNCS)
+_TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
 _LINKS: Final = ("link", "linkat")
-_QUEUES: Final = ("io_uring_setup", "io_setup")
-"""Syncs that are queued in these ways cannot be seen. Programs do without them on older kernels."""
+_RESIZES: Final = ("ftruncate", "fallocate")
+_SCRATCH: Final = re.compile(r"^/(dev|proc|sys)/|/hsperfdata_|/__pycache__/")
+"""Files outside a node's directory that its runtime writes, and that hold no data."""
+_NO_IO_URING: Final = (
+    "Hearsay refused it io_uring (ENOSYS), because a power loss could not see the syncs in there"
+)
 
 
 async def fail_together(supplies: Sequence[PowerSupply]) -> None:
@@ -52,35 +56,41 @@ async def fail_together(supplies: Sequence[PowerSupply]) -> None:
 
 
 class PowerSupply:
-    """The power of one node, over all its lives.  Its methods may be called from any thread."""
+    """The power of one node over all its lives: a ``Handler``.  Any thread may call its methods."""
 
     traps: Final = (
-        *_SYNC_TRAPS,
-        *(Trap("open", 1, _WRITES), Trap("openat", 2, _WRITES), Trap("pwritev2", 5, _RWF_SYNCS)),
-        *map(Trap, ("openat2", "creat", "truncate", *RENAMES, *_LINKS, *_QUEUES)),
+        *traps_of((*SYNCS, *WRITES, *_RESIZES, *RENAMES, *_LINKS)),
+        *traps_of(("openat2", "creat", "truncate", "io_submit", "io_uring_setup")),
+        *(Trap("open").when(1, _TO_WRITE), Trap("openat").when(2, _TO_WRITE)),
+        Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
     )
 
-    def __init__(self, directory: Path, system: System) -> None:
-        """Supply the node of ``system`` whose files are in ``directory``."""
+    def __init__(self, directory: Path, system: System, *, syncs_fail: bool = False) -> None:
+        """Supply the node of ``system`` whose files are in ``directory``.
+
+        If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
+        """
         self._directory = directory = directory.resolve()
         self._patterns = tuple(system.files)
         self._cache = PageCache(
             directory, self._is_chosen, monotonic_seconds, loses_entries=system.syncs_directories
         )
         self._lock = threading.Lock()
+        self._syncs_fail = syncs_fail
+        self._follows_writes = False
         self._is_failing = False
         self._is_blind = False
-
-    @property
-    def handlers(self) -> tuple[Handler, ...]:
-        # They are two so that a held sync is still noted, should anybody release it.
-        return _Gate(self), self
+        self._does_without_io_uring = False
 
     def wake(self) -> None:
         """Call this just before the node starts."""
         with self._lock:
             self._is_failing = False
-            self._cache.wake()
+            self._cache.wake(utc_now())
+
+    def serve(self) -> None:
+        """Call this when the node has started: what it writes from now on counts as its data."""
+        self._cache.serve(utc_now())
 
     def rest(self) -> None:
         """Call this when the node is dead, before anybody else touches its files."""
@@ -92,6 +102,7 @@ class PowerSupply:
         with self._lock:
             self._cache.find_created()
             self._cache.sync(self._cache.watched, at_any_cost=True)
+            self._cache.serve(utc_now())
 
     def catch_up(self) -> None:
         """Make the copies that were put off; call this often."""
@@ -118,56 +129,78 @@ class PowerSupply:
         with self._lock:
             self._cache.close()
 
-    def holds(self, call: SystemCall) -> bool:
-        """Return whether a sync must not return.
-
-        One more is let through to a file whose copy is behind: it makes the copy exact.
-        """
-        if not self._is_failing:
-            return False
+    def fail_sync(self, call: SystemCall) -> None:
+        """Note that ``call``, a sync of one file, has failed."""
+        # Linux would report the failure through every descriptor of the file, and not just one.
+        if call.descriptor is None or tree.writing(os.getpid()).count(Path(call.paths[0])) > 1:
+            return
         with self._lock:
-            try:
-                return not any(map(self._cache.is_behind, self._synced_by(call)))
-            except PermissionError:
-                return True
+            self._cache.find_created()
+            self._follows_writes = True
+            for inode in self._synced_by(call) if call.name != "syncfs" else ():
+                self._cache.fail_sync(inode)
 
     def handle(self, call: SystemCall) -> Decision:
-        if call.name in _QUEUES:
+        if call.name == "io_uring_setup":
+            if not self._does_without_io_uring:  # If it asks again, it has survived the refusal.
+                call.side_effect, self._does_without_io_uring = _NO_IO_URING, True
             return Answer(errno.ENOSYS)
+        if call.name in WRITES and not (self._follows_writes or call.asks_for_sync):
+            return None
         with self._lock:
             self._cache.find_created()
             try:
-                self._note(call)
+                requests = list(call.requests())
+                if self._is_failing and any(map(self._must_wait, requests)):
+                    return Hold(math.inf)
+                for request in requests:
+                    self._note(request)
             except PermissionError:
                 # A caller that was killed meanwhile has no memory, and forbids looking, too.
                 self._is_blind |= "VmSize" in call.describe("status")
         return None
 
+    def _must_wait(self, call: SystemCall) -> bool:
+        """Return whether ``call`` is a sync, which does not return while the power fails.
+
+        One more is let through to a file whose copy is behind: it makes the copy exact.
+        """
+        if call.name in WRITES:
+            return (status := call.status()) is not None and call.span(status.st_size).is_durable
+        return call.name in SYNCS and not any(map(self._cache.is_behind, self._synced_by(call)))
+
     def _note(self, call: SystemCall) -> None:
         cache = self._cache
-        if call.name in ("sync", "syncfs"):
-            cache.sync(cache.watched, at_any_cost=self._is_failing)
-            cache.sync_directory(None)
-        elif call.name == "msync":
-            cache.sync(self._synced_by(call), at_any_cost=self._is_failing)
-        elif call.descriptor is not None:
-            if (status := call.status()) is None:
-                return
-            if call.name == "pwritev2":
-                cache.write_through(inode_of(status))
-            elif stat.S_ISDIR(status.st_mode):
+        if call.name in SYNCS:
+            cache.sync(self._synced_by(call), at_any_cost=self._is_failing or self._syncs_fail)
+            if call.name in ("sync", "syncfs"):
+                cache.sync_directory(None)
+            elif (status := call.status()) is not None and stat.S_ISDIR(status.st_mode):
                 cache.sync_directory(inode_of(status))
-            else:
-                cache.sync([inode_of(status)], at_any_cost=self._is_failing)
+        elif call.descriptor is not None:
+            if (status := call.status()) is not None:
+                self._note_change(call, status)
         elif call.name in (*RENAMES, *_LINKS):
             if call.paths[1:]:
                 cache.name(Path(call.paths[0]), Path(call.paths[1]), moves=call.name in RENAMES)
-        elif call.paths and (flags := _open_flags(call)) & _WRITES:
-            cache.open(
-                Path(call.paths[0]),
-                creates=bool(flags & os.O_CREAT),
-                writes_through=bool(flags & os.O_DSYNC),  # O_SYNC includes this bit.
-            )
+        else:
+            flags = _open_flags(call)
+            self._follows_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
+            if call.paths and flags & _TO_WRITE:
+                cache.open(path := Path(call.paths[0]), creates=bool(flags & os.O_CREAT))
+                if flags & os.O_TRUNC and (status := status_of(path)) is not None:
+                    self._note_change(call, status)
+
+    def _note_change(self, call: SystemCall, status: os.stat_result) -> None:
+        if (copy := self._cache.copy_of(inode_of(status))) is None:
+            return
+        if call.name in WRITES:
+            self._follows_writes = True
+            self._cache.write(inode_of(status), call, call.span(status.st_size))
+        elif call.name == "mmap":
+            copy.is_mapped = True
+        else:
+            copy.is_resized = True
 
     def _synced_by(self, call: SystemCall) -> Collection[Inode]:
         if call.name in ("sync", "syncfs"):
@@ -178,18 +211,12 @@ class PowerSupply:
         return [] if (status := call.status()) is None else [inode_of(status)]
 
     def _is_chosen(self, path: Path) -> bool:
-        name = name_in(self._directory, str(path))
-        return name is not None and any(matches(name, glob) for glob in self._patterns)
-
-
-class _Gate:
-    traps: Final = _SYNC_TRAPS
-
-    def __init__(self, supply: PowerSupply) -> None:
-        self._supply = supply
-
-    def handle(self, call: SystemCall) -> Decision:
-        return Hold(math.inf) if self._supply.holds(call) else None
+        if path.is_relative_to(self._directory):
+            name = name_in(self._directory, str(path))
+            return name is not None and any(matches(name, glob) for glob in self._patterns)
+        # Unless the system says where its data are, they may be anywhere.
+        is_trace = path == self._directory.with_suffix(".jsonl")
+        return self._patterns == System.files and not (is_trace or _SCRATCH.search(str(path)))
 
 
 def _open_flags(call: SystemCall) -> int:

@@ -71,13 +71,14 @@ Record: TypeAlias = Owner | Base | Sealed | Persist
 class Recovered:
     """The result of replaying a log.
 
-    ``owner`` is the node that the log belongs to, or ``None`` for a new log. ``end`` is where the
-    intact records end; anything after it is a torn write. ``state`` lacks the snapshot, which is in
-    a separate file; ``snapshot`` names that file.
+    ``owner`` is the node that the log belongs to, or ``None`` for a new log. The last intact
+    record reaches from ``last`` to ``end``; anything after it is a torn write. ``state`` lacks the
+    snapshot, which is in a separate file; ``snapshot`` names that file.
     """
 
     owner: Owner | None
     state: DurableState
+    last: int
     end: int
     snapshot: SnapshotName | None = None
 
@@ -105,6 +106,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
     """
     replay = _Replay()
     damaged: int | None = None
+    last = 0
     for at, record in records:
         if record is None:
             damaged = at if damaged is None else damaged
@@ -112,12 +114,12 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
             problem = f"the record is damaged, but a valid one follows at {at}"
             raise DamagedLog(damaged, problem)
         else:
-            replay.add(at, record)
+            replay.add(last := at, record)
     end = end if damaged is None else damaged
     if not replay.is_whole:
         raise DamagedLog(end, "the log's initial snapshot is damaged")
     state = DurableState(replay.hard, tuple(replay.log), base=replay.base)
-    return Recovered(owner=replay.owner, state=state, end=end, snapshot=replay.snapshot)
+    return Recovered(owner=replay.owner, state=state, last=last, end=end, snapshot=replay.snapshot)
 
 
 def anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> tuple[Record, ...]:

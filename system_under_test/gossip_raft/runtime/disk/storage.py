@@ -256,8 +256,11 @@ class FileStorage:
         self.torn_bytes = len(data) - recovered.end
         if self.torn_bytes:
             self._files.truncate(self._file, self._end)
-        # A process killed between write and sync left records that are in the page cache
-        # only. They must be on disk before anybody relies on them.
+        # The last record may be in the page cache only, and must be on disk before anybody relies
+        # on it. If its sync had failed, Linux would skip it now, unless it is written again.
+        with file.open("r+b") as log:
+            log.seek(recovered.last)
+            log.write(data[recovered.last : recovered.end])
         os.fsync(self._file)
         self._files.sync_directory(self._directory.path)
         return recovered.owner is None

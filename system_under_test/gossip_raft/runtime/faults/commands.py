@@ -1,8 +1,8 @@
-"""Commands that inject faults into a running node; only its parent process can send them.
+"""Commands that inject faults into a running node; only its ancestors can send them.
 
 A node started with ``--faults`` listens on an abstract Unix socket, and hangs up on every process
-but its parent.  Without ``--faults`` there is no socket.  A connection carries one ``Command`` and,
-once that has taken effect, one ``Done``.
+but its ancestors.  Without ``--faults`` there is no socket.  A connection carries one ``Command``
+and, once that has taken effect, one ``Done``.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
-import os
 import socket
 import struct
 from collections.abc import Iterable
@@ -25,7 +24,8 @@ from hearsay.system_under_test.failpoints import CrashPoint, Failpoint, PowerLos
 from hearsay.system_under_test.gossip_raft.runtime.clock import FaultyClock
 from hearsay.system_under_test.gossip_raft.runtime.faults.failpoints import Failpoints
 from hearsay.system_under_test.gossip_raft.runtime.faults.faulty_files import FaultyFiles
-from hearsay.system_under_test.machine import CLOCK_CONDITIONS, DiskCondition, MachineCondition
+from hearsay.system_under_test.machine import DiskCondition, Drifting, MachineCondition
+from hearsay.system_under_test.processes.tree import descends_from
 
 log = logging.getLogger(__name__)
 
@@ -99,7 +99,7 @@ class NodeSideFaults:
         connection, _ = self._listener.accept()
         with connection, suppress(ConnectionError):
             peer = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-            if _CREDENTIALS.unpack(peer)[0] != os.getppid():
+            if not descends_from(_CREDENTIALS.unpack(peer)[0]):
                 return
             command: Command = msgspec.json.Decoder(Command).decode(connection.recv(_BYTES_MAX))
             log.warning("received a fault command", extra={"fields": msgspec.to_builtins(command)})
@@ -118,7 +118,7 @@ class NodeSideFaults:
                 self.files.lose_power(torn=torn)
             case CrashPoint(moment=moment, count=count):
                 self.failpoints.arm(moment, count)
-            case _ if isinstance(failpoint, CLOCK_CONDITIONS):
+            case Drifting():
                 self.clock.impose(failpoint)
             case _:
                 self._hindered_before[failpoint] = self.files.hindered
@@ -131,7 +131,7 @@ class NodeSideFaults:
                 pass
             case CrashPoint():
                 self.failpoints.disarm()
-            case _ if isinstance(failpoint, CLOCK_CONDITIONS):
+            case Drifting():
                 self.clock.lift(failpoint)
             case _:
                 self.files.lift(failpoint)

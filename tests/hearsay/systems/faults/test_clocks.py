@@ -1,4 +1,4 @@
-"""The clocks of programs that know nothing of Hearsay can be changed, by either means."""
+"""The clocks of programs that know nothing of Hearsay can be changed, as they can on Linux."""
 
 from __future__ import annotations
 
@@ -16,34 +16,30 @@ import pytest
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import Bumped, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import MS, SECOND, Nanos
-from hearsay.systems.bundled.etcd import Etcd
-from hearsay.systems.faults import clock_means, fake_time, leased_time
-from hearsay.systems.faults.clock_means import CLOCK_MEANS, why_unserved
+from hearsay.systems.faults import leased_time
 from hearsay.systems.faults.clocks import NodeClock
-from hearsay.systems.faults.executable import Build
-from hearsay.systems.faults.fake_time import find_library
 from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.supervisor.supervisor import Supervisor
 from hearsay.wall_clock import monotonic_ns, utc_now
-from tests.processes import eventually
+from tests.processes import TIMEOUT_S
 
 HOUR = 3_600 * SECOND
 """The unit of all offsets here, so that no delay of a test can be taken for one."""
+SLOW = Drifting(-500_000)
 LAUNCHER = """
 import os, sys
 from hearsay.systems.supervisor.hand_over import submit
 submit(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
-os.execvp("env", ["env", *sys.argv[3:]])
+os.execvp(sys.argv[3], sys.argv[3:])
 """
 PYTHON = """
 import os, threading, time
 for line in open(0, "rb", buffering=0):
-    if line == b"sleep\\n":
-        threading.Thread(target=threading.Event().wait, args=[1e6], daemon=True).start()
     if line == b"wait\\n":
         began = time.monotonic()
-        threading.Event().wait(0.05)
-        assert time.monotonic() - began > 0.025, "the wait ended early"
+        threading.Event().wait(0.02)
+        time.sleep(0.02)
+        assert time.monotonic() - began >= 0.04, "a wait ended early"
     os.write(1, b"%r %r %r %r\\n" % (time.time(), time.time(), time.time(), time.monotonic()))
 """
 """It uses no buffers: taking a buffer's lock reads the clock, even after the answer is out."""
@@ -58,38 +54,32 @@ def _short_leases(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def clock(tmp_path: Path) -> NodeClock:
-    return NodeClock("n0", None, tmp_path / "rc")
-
-
-@pytest.fixture
-def preloading(tmp_path: Path) -> NodeClock:
-    return NodeClock("n0", find_library() or pytest.skip(fake_time.MISSING), tmp_path / "rc")
+def clock() -> NodeClock:
+    return NodeClock("n0", [SLOW])
 
 
 @pytest.fixture(scope="module")
 def static(tmp_path_factory: pytest.TempPathFactory) -> str:
-    return compiled(tmp_path_factory.mktemp("static"), "-static")
-
-
-def compiled(directory: Path, option: str) -> str:
     compiler = shutil.which("cc") or pytest.skip("there is no C compiler")
-    source, program = Path(__file__).with_name("showing.c"), directory / "showing"
-    subprocess.run([compiler, source, "-o", program, "-pthread", "-ldl", option], check=True)
+    source, program = (
+        Path(__file__).with_name("showing.c"),
+        tmp_path_factory.mktemp("c") / "showing",
+    )
+    subprocess.run([compiler, source, "-o", program, "-pthread", "-static"], check=True)
     return str(program)
 
 
 class Program:
     """A program that prints its clocks when asked, as ``showing.c`` does."""
 
-    def __init__(self, process: asyncio.subprocess.Process) -> None:
-        self.process = process
+    def __init__(self, process: asyncio.subprocess.Process, supervisor: Supervisor) -> None:
+        self.process, self.supervisor = process, supervisor
 
     async def shown(self, request: str = "") -> list[float]:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         self.process.stdin.write(f"{request}\n".encode())
-        line = await self.process.stdout.readline()
+        line = await asyncio.wait_for(self.process.stdout.readline(), TIMEOUT_S)
         assert line, "the program has ended"
         return [float(word) for word in line.split()]
 
@@ -105,14 +95,16 @@ async def running(clock: NodeClock, command: Sequence[str]) -> AsyncIterator[Pro
     with closing(Supervisor("n0", clock.handlers, failures.append)) as supervisor:
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-c", LAUNCHER, str(supervisor.channel), supervisor.filter.hex()),
-            *(f"{name}={value}" for name, value in clock.environment.items()),
             *command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             pass_fds=[supervisor.channel],
         )
         try:
-            yield Program(process)
+            yield Program(process, supervisor)
+        except BaseException:
+            process.kill()
+            raise
         finally:
             assert process.stdin is not None
             process.stdin.close()
@@ -130,90 +122,79 @@ async def test_static_program_and_its_forked_child_show_the_wrong_time(
     async with running(clock, [static]) as program:
         assert await program.hours_ahead() == [0, 0, 0, 0]
         await clock.impose(Bumped(2 * HOUR))
-        assert await program.hours_ahead("fork") == [2, 2, 2, 2]
-        await clock.impose(Skewed(3 * HOUR))
-        assert await program.hours_ahead() == [5, 5, 5, 5]
-        assert await clock.lift(Skewed(3 * HOUR)) == read_as("was off by +18,000,000 ms")
-        assert await program.hours_ahead() == [2, 2, 2, 5]
-        assert (await program.shown())[3] == (await program.shown())[3], "it stands still"
+        assert await program.hours_ahead("fork") == [2, 2, 2, 0]
+        await clock.impose(Skewed(-5 * HOUR))
+        assert await program.hours_ahead() == [-3, -3, -3, 0]
+        assert await clock.lift(Skewed(-5 * HOUR)) == read_as("was off by -10,800,000 ms")
+        assert await program.hours_ahead() == [2, 2, 2, 0]
 
 
-async def test_wall_clock_alone_is_set_even_in_a_program_for_libfaketime(tmp_path: Path) -> None:
-    clock = NodeClock("n0", find_library(), tmp_path / "rc", wall_only=True)
+@pytest.mark.parametrize("hours", [1, -1])
+@pytest.mark.parametrize("wrong", [Skewed(HOUR), Drifting(1_000_000), SLOW], ids=str)
+async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
+    clock: NodeClock, static: str, wrong: Skewed | Drifting, hours: int
+) -> None:
+    clock._deviation._gained_ns = max(0, hours) * HOUR  # As if it had drifted for long.
+    await clock.impose(Bumped(hours * 3 * HOUR))
+    await clock.impose(wrong)
+    async with running(clock, [static]) as program:
+        for way in ("condition", "until", "sleep", "timerfd", "post"):
+            await program.shown(way)
+        assert not program.supervisor.side_effect
+
+
+async def test_a_signal_ends_a_wait_that_the_supervisor_holds(
+    clock: NodeClock, static: str
+) -> None:
+    await clock.impose(Skewed(HOUR))
+    async with running(clock, [static]) as program:
+        await program.shown("signal")
+
+
+async def test_pythons_waits_follow_a_clock_that_slows_down(clock: NodeClock) -> None:
     async with running(clock, SHOWING) as program:
-        for hours in (2, -3):
-            await clock.impose(wrong := Skewed(hours * HOUR, wall_only=True))
-            assert await program.hours_ahead() == [hours, hours, hours, 0]
-            assert await clock.lift(wrong) == read_as(f"was off by {hours * 3_600_000:+,} ms")
-            assert await program.hours_ahead() == [0, 0, 0, 0]
+        await program.shown("wait")
+        await asyncio.gather(program.shown("wait"), clock.impose(SLOW))
+        await program.shown("wait")
 
 
-async def test_libfaketime_admits_that_it_sets_more_than_the_wall_clock(
-    preloading: NodeClock,
-) -> None:
-    await preloading.impose(wrong := Skewed(HOUR, wall_only=True))
-    async with running(preloading, SHOWING) as program:
-        assert (await program.hours_ahead())[0] == 1
-    shown = await preloading.lift(wrong)
-    assert shown.effect is None or "monotonic clocks, too" in shown.words
-
-
-@pytest.mark.parametrize("wrong", [Skewed(0), Skewed(HOUR), Skewed(-HOUR), Drifting(-500_000)])
-async def test_wait_that_libfaketime_misses_ends_on_time(
-    preloading: NodeClock, wrong: Skewed | Drifting
-) -> None:
-    async with running(preloading, SHOWING) as program:
-        await program.shown()
-        await preloading.impose(wrong)
-        try:
-            await asyncio.wait_for(program.shown("wait"), 20)
-            # By now a drift has added up to more than one wait.
-            await asyncio.wait_for(program.shown("wait"), 20)
-        finally:
-            program.process.kill()
-
-
-async def test_wrong_time_outlasts_a_restart_and_reaches_through_wrappers(
-    preloading: NodeClock, static: str
-) -> None:
-    await preloading.impose(Bumped(-2 * HOUR))
-    for command in ([static], ["sh", "-c", f"env -i {static}; true"]):
-        async with running(preloading, command) as program:
-            assert (await program.hours_ahead())[:3] == [-2, -2, -2]
-            assert why_unserved(program.process.pid) is None
-
-
-@pytest.mark.deep
-async def test_go_and_its_c_code_get_the_error_once(preloading: NodeClock, tmp_path: Path) -> None:
-    await preloading.impose(Skewed(HOUR))
-    async with running(preloading, [compiled(tmp_path, "-DGO")]) as program:
-        assert (await program.hours_ahead())[:3] == [1, 1, 1]
-
-
-async def test_monotonic_clock_never_goes_back_while_leases_change(
+async def test_a_deadline_that_cannot_follow_a_wrong_clock_is_a_side_effect(
     clock: NodeClock, static: str
 ) -> None:
     async with running(clock, [static]) as program:
+        await program.shown("posix timer")
+        assert not program.supervisor.side_effect
+        await clock.impose(Skewed(HOUR))
+        await program.shown("posix timer")
+        assert "gave timer_settime a deadline" in program.supervisor.side_effect
+
+
+async def test_wrong_time_outlasts_a_restart_and_reaches_through_wrappers(
+    clock: NodeClock, static: str
+) -> None:
+    await clock.impose(Bumped(-2 * HOUR))
+    for command in ([static], ["sh", "-c", f"env -i {static}; true"]):
+        async with running(clock, command) as program:
+            assert await program.hours_ahead() == [-2, -2, -2, 0]
+
+
+async def test_monotonic_clock_neither_goes_back_nor_jumps(clock: NodeClock, static: str) -> None:
+    async with running(clock, [static]) as program:
         await program.shown("watch")
-        await clock.impose(Strobing(Nanos(100_000), Nanos(200_000)))
-        for condition in (Drifting(1_000_000), Drifting(-500_000), Skewed(-MS), Bumped(HOUR)) * 10:
+        await clock.impose(Strobing(Nanos(HOUR), Nanos(200_000)))
+        for condition in (Drifting(1_000_000), SLOW, Skewed(-HOUR), Bumped(HOUR)) * 10:
             await clock.impose(condition)
             await program.shown()
             assert (await clock.lift(condition)).effect
-        assert await program.hours_ahead() == [10, 10, 10, 10]
+        await clock.heal()
+        assert await program.hours_ahead() == [10, 10, 10, 0]
 
 
-@pytest.mark.parametrize("means", ["clock", "preloading"])
-async def test_each_condition_is_shown_and_its_reading_proved(
-    means: str, request: pytest.FixtureRequest
-) -> None:
-    clock: NodeClock = request.getfixturevalue(means)
+async def test_each_condition_is_shown_and_its_reading_proved(clock: NodeClock) -> None:
     async with running(clock, SHOWING) as program:
         assert (await program.hours_ahead())[0] == 0
         await clock.impose(Skewed(HOUR))
         unread = await clock.lift(Skewed(HOUR))
-        if unread.effect is None:
-            pytest.skip("this file system does not record accesses")
         assert unread == Evidence("n0 did not read its clock meanwhile", effect=False)
 
         await clock.impose(Bumped(HOUR))
@@ -238,42 +219,6 @@ async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: 
         assert (await program.shown())[3] > before + 0.02
 
 
-async def test_ordinary_program_without_libfaketime_is_refused_with_the_remedy(
-    clock: NodeClock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with running(clock, SHOWING) as program:
-        await program.shown()
-        monkeypatch.setenv(fake_time.VARIABLE, "library")
-        assert "removed LD_PRELOAD" in str(why_unserved(program.process.pid))
-        monkeypatch.delenv(fake_time.VARIABLE)
-        monkeypatch.setattr(fake_time, "PLACES", ())
-        assert "apt install libfaketime" in str(why_unserved(program.process.pid))
-
-
-async def test_jemalloc_program_is_refused_once_it_waits_for_an_absolute_deadline(
-    clock: NodeClock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(clock_means, "build_of", lambda _: Build.JEMALLOC)
-    async with running(clock, SHOWING) as program:
-        await program.shown()
-        assert why_unserved(program.process.pid) is None
-        await program.shown("sleep")
-        await asyncio.to_thread(
-            eventually, lambda: "absolute deadlines" in str(why_unserved(program.process.pid))
-        )
-
-
-async def test_arm64_is_left_with_libfaketime(
-    clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with running(clock, [static]) as program:
-        await program.shown()
-        monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
-        why = str(why_unserved(program.process.pid))
-    assert why.startswith("showing is statically linked")
-    assert "not on aarch64; use" in why
-    monkeypatch.setenv(fake_time.VARIABLE, "library")
-    assert CLOCK_MEANS.obstacle(Etcd()) is None
-    monkeypatch.delenv(fake_time.VARIABLE)
-    monkeypatch.setattr(fake_time, "PLACES", ())
-    assert "apt install libfaketime" in str(CLOCK_MEANS.obstacle(Etcd()))
+def test_another_processor_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
+    assert "only on x86-64, not on aarch64" in str(vdso_obstacle())

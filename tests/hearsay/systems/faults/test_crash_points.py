@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,7 +13,9 @@ import pytest
 from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import CALLS, Evidence, Moment
 from hearsay.system_under_test.processes import tree
+from hearsay.systems.faults import crash_points
 from hearsay.systems.faults.crash_points import CrashPoints
+from hearsay.wall_clock import pause
 from tests.hearsay.systems.supervisor.supervised import Supervised, supervised
 
 pytestmark = pytest.mark.live
@@ -79,3 +82,28 @@ def test_a_glob_matches_what_pathlib_finds(tmp_path: Path, glob: str) -> None:
         (tmp_path / name).touch()
     found = {str(path.relative_to(tmp_path)) for path in tmp_path.glob(glob) if path.is_file()}
     assert {name for name in names if matches(name, glob)} == found
+
+
+@pytest.mark.parametrize(
+    ("write", "states"),
+    [
+        ("os.write(file, b'new')", [b"o" * 1024 + b"n", b"o" * 1024 + b"ne"]),
+        ("os.writev(file, [b'n', b'e'])", [b"o" * 1024 + b"n"]),
+        ("os.pwrite(file, b'n' * 20, 500)", [b"o" * 500 + b"n" * 12 + b"o" * 512]),
+        ("os.pwrite(file, b'n' * 20, 0)", []),
+    ],
+)
+async def test_a_torn_write_leaves_only_what_a_crash_can(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: str, states: list[bytes]
+) -> None:
+    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
+    with crashable(tmp_path) as (program, points):
+        program.do("file = os.open('d/1.wal', os.O_RDWR | os.O_CREAT); os.write(file, b'o' * 1024)")
+        tearing = asyncio.create_task(points.tear(random.Random(1)))
+        while points._point is None:
+            await pause(0)
+        outcome = await asyncio.to_thread(program.do, write)
+        await points.disarm()
+        did = await tearing
+    assert (outcome, did.effect) == (("", True) if states else ("ok", False))
+    assert (tmp_path / "n0/d/1.wal").read_bytes() in (states or [b"n" * 20 + b"o" * 1004])

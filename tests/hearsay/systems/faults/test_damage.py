@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import re
 import signal
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
@@ -28,12 +29,12 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.faults import damage
+from hearsay.systems.faults import crash_points, damage
 from hearsay.systems.file import load_system
 from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.processes import SystemRunner
+from hearsay.wall_clock import pause
 from tests.hearsay.cli.hearsay import hearsay_here
-from tests.hearsay.systems.test_launcher import LISTENS, run_of
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
@@ -157,10 +158,17 @@ async def test_a_damaged_node_may_die_later(
         assert await system.read(1) == tuple(ELEMENTS), "from n0, if n1 stays down"
 
 
-async def test_an_unfinished_write_is_cut_off(tmp_path: Path) -> None:
-    async with sets(tmp_path) as system:
-        torn = await inject(TearLog(All()), system, random.Random(1))
-        assert "of an unfinished write at the end of sets.log" in torn.detail
+async def test_an_unfinished_write_is_cut_off(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
+    async with sets(tmp_path, faults=[TearLog(All())]) as system:
+        tearing = asyncio.create_task(inject(TearLog(All()), system, random.Random(1)))
+        while system._crashes[NodeId("n0")]._point is None:
+            await pause(0)
+        assert not await system.add(0, 50)
+        torn = await tearing
+        assert re.fullmatch(r"n0 crashed after \d+ bytes? of a write of sets.log", torn.detail)
         assert (await undo(torn, system)).effect
         assert await system.read(0) == tuple(ELEMENTS)
 
@@ -192,17 +200,3 @@ def test_a_run_catches_a_store_without_checksums(
         *("--time", "6", "--seed", "1", "--store", tmp_path),
     )
     assert (done.returncode, said in done.stdout) == (code, True), done
-
-
-@pytest.mark.parametrize("opens_log", [True, False])
-async def test_tear_spares_a_finished_file_unless_files_are_named(
-    tmp_path: Path, opens_log: bool
-) -> None:
-    log = "log = open('log', 'ab', 0); log.write(b'entry')\n" * opens_log
-    state = "import os; open('state', 'w').write('29'); os.utime('state', (2e9, 2e9))\n"
-    system, _ = run_of(f"{log}{state}read = open('state')\n{LISTENS}", tmp_path)
-    async with system:
-        did = await system.tear_log(system.nodes[0])
-    assert did.effect is opens_log
-    assert did.words.endswith("at the end of log" if opens_log else "System.target_files")
-    assert (tmp_path / "nodes" / "n0" / "state").read_text() == "29"

@@ -11,7 +11,7 @@ from hearsay.systems.faults.deviation import Deviation
 
 def error(deviation: Deviation, now: int) -> int:
     setting = deviation.at(now)
-    return setting.offset_ns + setting.gained_ns
+    return setting.wall_ns + setting.gained_ns
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_each_strobe_keeps_its_own_rhythm() -> None:
     deviation.impose(Strobing(Nanos(1), Nanos(10)), 0)
     deviation.impose(Strobing(Nanos(100), Nanos(25)), 0)
     settings = [deviation.at(now) for now in (0, 10, 20, 25, 30)]
-    assert [(one.offset_ns, one.until, len(one.causes)) for one in settings] == [
+    assert [(one.wall_ns, one.until, len(one.causes)) for one in settings] == [
         *((101, 10, 2), (100, 20, 1), (101, 25, 2), (1, 30, 1), (0, 40, 0))
     ]
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hearsay import Evidence, Node, UserCodeFailed
-from hearsay.failpoints import Bumped, Failpoint, Full, Moment, ReadOnly, SteadyClock
+from hearsay.failpoints import Drifting, Failpoint, Full, Moment, ReadOnly, SteadyClock
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.interface.system import Damage
 from hearsay.systems.processes import SystemRunner
@@ -80,7 +80,7 @@ async def die(nodes: SystemRunner) -> None:
 
 async def test_conditions_outlast_a_restart_until_they_are_healed(tmp_path: Path) -> None:
     async with running(system := Obedient(), tmp_path) as (nodes, _):
-        assert await nodes.impose_on_clock(N0, Bumped(5)) == Evidence("n0 obeyed")
+        assert await nodes.impose_on_clock(N0, Drifting(5)) == Evidence("n0 obeyed")
         await nodes.kill(N0)
         await nodes.impose_on_disk(N0, Full())  # A node that is down is not told.
         await nodes.start(N0)
@@ -89,7 +89,7 @@ async def test_conditions_outlast_a_restart_until_they_are_healed(tmp_path: Path
         await nodes.kill(N0)
         await nodes.start(N0)
     healing = [SteadyClock(), ("n0", "lifted", Full())]
-    assert system.heard == [Bumped(5), (Bumped(5), Full()), *healing, ()]
+    assert system.heard == [Drifting(5), (Drifting(5), Full()), *healing, ()]
 
 
 async def test_node_that_is_starting_is_told_once_it_listens(tmp_path: Path) -> None:
@@ -108,8 +108,8 @@ async def test_paused_node_is_told_but_not_waited_for(tmp_path: Path) -> None:
     async with running(system := Inline(), tmp_path) as (nodes, _):
         await nodes.pause(N0)
         system.answers.clear()
-        assert await nodes.impose_on_clock(N0, Bumped(5)) == Evidence()
-        assert system.heard == [Bumped(5)]
+        assert await nodes.impose_on_clock(N0, Drifting(5)) == Evidence()
+        assert system.heard == [Drifting(5)]
 
 
 async def test_exit_is_a_death_unless_a_failpoint_explains_it(tmp_path: Path) -> None:

@@ -59,23 +59,6 @@ def test_file_that_the_node_has_written_anew_is_not_mended(log: Path, node: Path
     assert log.read_bytes() == shorter
 
 
-def test_an_unfinished_write_is_left_at_the_end_and_nothing_is_lost(log: Path, node: Path) -> None:
-    log.write_bytes(b"some header\n")
-    files = NamedFiles(node, PATTERNS)
-    files.begin()
-    with log.open("ab") as file:
-        file.write(TEXT + bytes(100))
-    written = log.read_bytes()
-    did = files.tear(random.Random(1))
-    assert log.read_bytes().startswith(written)
-    part = log.read_bytes().removeprefix(written)
-    assert part
-    assert TEXT.startswith(part)
-    assert did.effect
-    assert did.words.startswith(f"left {len(part)} byte")
-    assert did.words.endswith(" of an unfinished write at the end of wal/0.wal")
-
-
 def test_a_running_node_may_remove_a_file_meanwhile(
     log: Path, node: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -96,7 +79,6 @@ def test_damage_that_finds_nothing_says_so(log: Path, node: Path, content: bytes
     assert did.effect is False
     assert "has not written to any file" in did.words
     assert "'wal/*.wal' or '*.log'" in did.words
-    assert files.tear(random.Random(1)).effect is False
     assert (log.read_bytes() if log.exists() else None) == content
 
 

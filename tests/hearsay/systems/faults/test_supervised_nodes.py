@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import random
+import signal
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
 
-from hearsay import Add, Ok, Read
+from hearsay import Add, Node, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.loop_errors import LoopErrors
 from hearsay.nemesis.fault import CrashAt, FailSync, Fault, FillDisk, ReadOnlyDisk
@@ -17,9 +20,11 @@ from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.faults import machines
+from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.systems.faults.faulty_disk import FaultyDisk
 from hearsay.systems.processes import SystemRunner
+from hearsay.wall_clock import monotonic_ns
+from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.systems.sets_on_disk import SetsOnDisk
 from tests.hearsay.systems.supervisor.supervised import require_supervisor
 
@@ -47,6 +52,12 @@ async def suffering(directory: Path, fault: Fault) -> AsyncIterator[SystemRunner
     assert not blamed
 
 
+def process_of(system: SystemRunner) -> ChildProcess:
+    process = system._members[N0].process
+    assert process is not None
+    return process
+
+
 async def ask(system: SystemRunner, call: Add | Read) -> object:
     client = system.client(ProcessId(0), 0)
     try:
@@ -63,16 +74,65 @@ async def ask(system: SystemRunner, call: Add | Read) -> object:
     ],
 )
 async def test_a_node_that_dies_of_a_fault_is_restarted(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: Fault, said: str
+    tmp_path: Path, fault: Fault, said: str
 ) -> None:
-    monkeypatch.setattr(machines, "STEADY_S", 60)  # The wait ends as soon as the node has exited.
     async with suffering(tmp_path, fault) as system:
         injected = await inject(fault, system, random.Random(1))
         assert await ask(system, Add("k1", 2)) != Ok()
+        await process_of(system).ended()
         did = await undo(injected, system)
         assert did.effect
         assert did.words.endswith(said)
         assert await ask(system, Read("k1")) == Ok(((1,),))
+
+
+@pytest.mark.parametrize(
+    ("has_recovered", "line", "is_blamed"),
+    [
+        (False, "Error: giving up", False),
+        (True, "Error: once there was no space left on device", False),
+        (True, "Error: a null pointer", True),
+    ],
+)
+async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
+    tmp_path: Path, line: str, *, has_recovered: bool, is_blamed: bool
+) -> None:
+    require_supervisor()
+    fault, blamed, stays = FillDisk(All()), list[str](), Fragile()
+    stays.stays = True
+    async with SystemRunner(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
+        system.on_death = lambda *_: blamed.append("death")
+        system.on_alarm = lambda *_: blamed.append("alarm")
+        injected = await inject(fault, system, random.Random(1))
+        assert await ask(system, Add("k1", 1)) != Ok()
+        sent_ns = monotonic_ns()
+        await undo(injected, system)
+        assert await ask(system, Read("k1")) == Ok(((),))  # The node is done with logging.
+        await system.settle(0)
+        system.acknowledged(N0, monotonic_ns() if has_recovered else sent_ns)
+        process_of(system).note(line)
+        await system.settle(0)
+        assert bool(system.excuse(N0)) != is_blamed
+        os.kill(process_of(system).pid, signal.SIGKILL)
+        await process_of(system).ended()
+        assert blamed == ["alarm", "death"] * is_blamed
+        assert list(system.starting()) == [N0] * (not is_blamed)
+
+
+class NeedsIoUring(SetsOnDisk):
+    def command(self, node: Node) -> list[str]:
+        del node
+        return [sys.executable, "-c", "import ctypes; exit(ctypes.CDLL(None).syscall(425, 0, 0))"]
+
+
+def test_a_start_that_fails_after_a_side_effect_is_inconclusive(tmp_path: Path) -> None:
+    require_supervisor()
+    done = hearsay_here(
+        *("run", "--system", f"{__file__}:NeedsIoUring", "--nodes", "1", "--faults", "power"),
+        *("--store", tmp_path),
+    )
+    assert done.returncode == 3, done
+    assert "refused it io_uring" in " ".join(done.stdout.split())
 
 
 async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.systems.faults import vdso
-from hearsay.systems.faults.executable import sections
 from hearsay.systems.faults.vdso import CLOCKS, STUB, UnknownLayout, plan_patch
+from hearsay.systems.supervisor.executable import sections
 
 ORIGINS = [0] * len(CLOCKS)
 CODE_AT = 0x400
@@ -53,12 +53,12 @@ def test_stub_is_made_from_its_source(tmp_path: Path) -> None:
 @pytest.mark.parametrize("prefix", [b"", ENDBR64])
 @pytest.mark.parametrize("code", [BODY, JUMP, SHORT_JUMP])
 def test_each_function_jumps_to_its_entry_in_the_stub(prefix: bytes, code: bytes) -> None:
-    patch = plan_patch(image(prefix + code), ORIGINS)
-    assert 0x800 <= patch.stub.at <= 0x1000 - len(patch.stub.data)
-    assert len(patch.jumps) == 3
-    for number, (at, jump) in enumerate(patch.jumps):
+    stub, *jumps = plan_patch(image(prefix + code), ORIGINS)
+    assert 0x800 <= stub.at <= 0x1000 - len(stub.data)
+    assert len(jumps) == 3
+    for number, (at, jump) in enumerate(jumps):
         assert at == CODE_AT + 16 * number + len(prefix)
-        assert at + 5 + struct.unpack("<xi", jump)[0] == patch.stub.at + 16 * number
+        assert at + 5 + struct.unpack("<xi", jump)[0] == stub.at + 16 * number
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from hearsay.systems.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Hold
 from tests.hearsay.systems.supervisor.supervised import supervised
+from tests.processes import TIMEOUT_S
 
 pytestmark = pytest.mark.live
 
@@ -44,13 +45,16 @@ class Scripted:
 def test_a_call_names_its_files(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to("real")
-    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat", 2, os.O_DSYNC))
+    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat").when(2, os.O_DSYNC))
     expected = {
         "os.fsync(file)": ["data"],
         "mmap.mmap(file, 4096).flush()": ["data"],
         "os.rename('data', 'link/../link/new')": ["data", "real/new"],
         "os.rename('new', 'old', src_dir_fd=os.open('real', 0))": ["real/new", "old"],
         "os.open('link/direct', os.O_CREAT | os.O_DSYNC)": ["real/direct"],
+        "os.open(f'/dev/fd/{file}', os.O_DSYNC)": ["old"],
+        "os.open('/proc/thread-self/cwd/link/../old', os.O_DSYNC)": ["old"],
+        "os.symlink('/proc/self/cwd', 'here'); os.open('here/old', os.O_DSYNC)": ["old"],
         "os.unlink('old'); os.fdatasync(file)": ["old"],
         "os.fsync(os.pipe()[1])": [],
         "os.fsync(999)": [],
@@ -65,9 +69,56 @@ def test_a_call_names_its_files(tmp_path: Path) -> None:
         assert not program.failures
 
 
+@pytest.mark.parametrize(
+    "view",
+    [
+        "os.chroot('.'); os.symlink('/real', 'data')",
+        "os.mkdir('data'); linux.mount('real', 'data', flags=linux.BIND)",
+    ],
+    ids=["another root", "another mount"],
+)
+def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "real" / "log").touch()
+    handler = Scripted(Trap("openat").when(2, os.O_DSYNC), Trap("fsync"))
+    with supervised(tmp_path, handler) as program:
+        program.do("from hearsay.system_under_test.processes import linux")
+        private = "linux.mount('none', '/', flags=linux.ALL_PRIVATE)"
+        if program.do(f"linux.unshare(linux.NEW_MOUNT); {private}") != "ok":
+            pytest.skip("only root has a view of its own")
+        assert program.do(f"{view}; os.fsync(os.open('data/log', os.O_DSYNC))") == "ok"
+        assert [handler.seen.get_nowait() for _ in range(2)] == [(f"{tmp_path}/real/log",)] * 2
+
+
+def test_a_call_that_a_signal_interrupts_in_the_queue_is_a_side_effect(tmp_path: Path) -> None:
+    released = threading.Event()
+
+    def block() -> None:
+        released.wait(TIMEOUT_S)
+
+    busy = Scripted(Trap("fsync"), Trap("fdatasync"), decide=block)
+    with supervised(tmp_path, busy) as program:
+        program.do(f"{OPEN}; import signal; signal.signal(signal.SIGALRM, lambda *_: None)")
+        program.do("other = threading.Thread(target=os.fsync, args=[file]); other.start()")
+        busy.seen.get(timeout=TIMEOUT_S)
+        assert not program.supervisor.side_effect
+        ticks = "signal.setitimer(0, 0.001, 0.001)"
+        sync = "libc = ctypes.CDLL(None, use_errno=True); libc.fdatasync(file)"
+        fail = "signal.setitimer(0, 0); raise OSError(ctypes.get_errno(), '')"
+        assert program.do(f"{ticks}; {sync}; {fail}") == "EINTR"
+        released.set()
+        program.do("hand_over.sign_off()")
+        assert "may have failed with EINTR" in program.supervisor.side_effect
+
+
 @pytest.mark.parametrize("kernel", ["", OLD_KERNEL])
 def test_a_held_call_goes_on_to_the_next_handler(tmp_path: Path, kernel: str) -> None:
-    holds = Scripted(Trap("fsync"), decide=lambda: Hold(math.inf))
+    released = threading.Event()
+
+    def hold() -> Decision:
+        return None if released.is_set() else Hold(0.001, hold)
+
+    holds = Scripted(Trap("fsync"), decide=hold)
     fails = Scripted(Trap("fsync"), Trap("fdatasync"), decide=lambda: Answer(errno.EIO))
     last = Scripted(Trap("fsync"))
     with supervised(tmp_path, holds, fails, last, before=kernel) as program:
@@ -76,7 +127,7 @@ def test_a_held_call_goes_on_to_the_next_handler(tmp_path: Path, kernel: str) ->
         program.begin("os.fsync(file)")
         holds.seen.get(timeout=30)
         assert fails.seen.qsize() == 1
-        program.supervisor.release()
+        released.set()
         assert program.outcome() == "EIO"
         assert last.seen.empty()
 

@@ -11,6 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from hearsay.system_under_test.control import Evidence, Tearing
+from hearsay.system_under_test.machine import FailingSync
+from hearsay.systems.faults.faulty_disk import FaultyDisk
 from hearsay.systems.faults.power.supply import PowerSupply
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
@@ -42,6 +44,14 @@ def synced(name, data, mode=0o644):
     return f
 def sync_name(name):
     fsync(open(name, O_RDONLY))
+def queue(operation, f, data=b'', flags=0):
+    import ctypes as c, struct
+    context, libc_, data = c.c_long(), libc(), c.create_string_buffer(data, len(data))
+    assert libc_.syscall(206, 1, c.byref(context)) == 0
+    where = c.addressof(data) if len(data) else 0
+    request = c.c_char_p(struct.pack('=12xIH2xIQQ24x', flags, operation, f, where, len(data)))
+    assert libc_.syscall(209, context, 1, c.byref(request)) == 1
+    assert libc_.syscall(208, context, 1, 1, c.create_string_buffer(32), None) == 1
 def libc():
     import ctypes
     return ctypes.CDLL(None, use_errno=True)
@@ -60,20 +70,27 @@ class Answering:
 
 
 class Machine:
-    def __init__(self, directory: Path, supply: PowerSupply, supervisor: Supervisor) -> None:
-        self.directory, self.supply, self._supervisor = directory, supply, supervisor
+    def __init__(
+        self, directory: Path, supply: PowerSupply, disk: FaultyDisk, supervisor: Supervisor
+    ) -> None:
+        self.directory, self.supply, self.disk, self.supervisor = (
+            directory,
+            supply,
+            disk,
+            supervisor,
+        )
 
     @property
     def holds_a_call(self) -> bool:
-        return bool(self._supervisor._held)
+        return bool(self.supervisor._held)
 
     @contextmanager
     def running(self, *command: str) -> Iterator[subprocess.Popen[bytes]]:
         """Begin one life of the node; kill it at the end."""
         require_supervisor()
         self.supply.wake()
-        channel = self._supervisor.channel
-        submission = (str(ROOT), str(channel), self._supervisor.filter.hex())
+        channel = self.supervisor.channel
+        submission = (str(ROOT), str(channel), self.supervisor.filter.hex())
         process = subprocess.Popen(
             (sys.executable, "-BS", "-c", _LAUNCHER, *submission, *command),
             cwd=self.directory,
@@ -115,11 +132,12 @@ def machine_in(parent: Path, *before: Handler, **attributes: object) -> Iterator
     (directory / "old").write_bytes(b"old")
     system = type("Store", (type(any_system),), {"files": ("**/*",), **attributes})()
     failures: list[Exception] = []
-    supply = PowerSupply(directory, system)
+    supply = PowerSupply(directory, system, syncs_fail=True)
+    disk = FaultyDisk(directory, [FailingSync()], supply.fail_sync)
     lazy = Answering(Answer(), "sync", "syncfs")  # The kernel would write out all of our cache.
-    supervisor = Supervisor("n0", (*before, *supply.handlers, lazy), failures.append)
+    supervisor = Supervisor("n0", (*before, disk, supply, lazy), failures.append)
     try:
-        yield Machine(directory, supply, supervisor)
+        yield Machine(directory, supply, disk, supervisor)
     finally:
         supervisor.close()
         supply.close()

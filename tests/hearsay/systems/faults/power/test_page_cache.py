@@ -6,12 +6,15 @@ import random
 import resource
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from hearsay.systems.faults.power.inodes import inode_of
 from hearsay.systems.faults.power.page_cache import PageCache
+
+EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 class Log:
@@ -22,10 +25,10 @@ class Log:
         self.now, self.path = 0.0, directory / "log"
         self.path.touch()
         self.cache = PageCache(directory, lambda _: True, lambda: self.now, loses_entries=False)
-        self.cache.wake()
+        self.cache.wake(EPOCH)
 
     def open(self) -> None:
-        self.cache.open(self.path, creates=False, writes_through=False)
+        self.cache.open(self.path, creates=False)
 
     def fall_behind(self) -> None:
         self.open()

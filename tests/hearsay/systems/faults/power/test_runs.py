@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -14,11 +15,15 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import LosePower
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
+from hearsay.system_under_test.machine import FailingSync
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.supervisor.trial import obstacle
 from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.systems.faults.power.machine import machine_in
 from tests.hearsay.systems.faults.test_damage import ELEMENTS, SYSTEM, Watched, sets
 from tests.hearsay.systems.sets_on_disk import system as on_disk
+from tests.processes import ROOT
+from tests.system_under_test.gossip_raft.runtime.disk.test_storage import Opened
 
 OUTAGE = LosePower(All())
 
@@ -73,3 +78,35 @@ def test_a_run_catches_a_store_that_does_not_sync(tmp_path: Path, *, syncs: bool
     )
     assert done.returncode == (0 if syncs else 1), done
     assert ("lost-element" in done.stdout) != syncs
+
+
+@pytest.mark.live
+@pytest.mark.deep
+def test_the_built_in_node_makes_a_record_whose_sync_failed_durable_at_its_start(
+    tmp_path: Path,
+) -> None:
+    life = f"""
+import asyncio, pathlib, sys
+sys.path.insert(0, {str(ROOT)!r})
+from {Opened.__module__} import Opened, appending
+async def main():
+    opened = Opened(pathlib.Path.cwd())
+    index = len(opened.storage.load().log) + 1
+    print(flush=True)
+    if sys.stdin.read():
+        opened.storage.persist(appending(index), lambda: None)
+        await opened.failed.wait()
+asyncio.run(main())
+"""
+    with machine_in(tmp_path) as machine:
+        for order in (b"write", b""):
+            with machine.running(sys.executable, "-c", life) as process:
+                assert process.stdout is not None
+                process.stdout.readline()
+                machine.disk.impose(FailingSync())
+                process.communicate(order)
+                machine.disk.lift(FailingSync())
+        machine.cut()
+    opened = Opened(machine.directory)
+    assert len(opened.storage.load().log) == 1
+    opened.close()

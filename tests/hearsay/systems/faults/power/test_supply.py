@@ -12,8 +12,10 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.machine import FailingSync
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.handler import Answer
+from hearsay.wall_clock import utc_now
 from tests.hearsay.systems.faults.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
 
@@ -67,6 +69,32 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         "f = new('a', b'', O_DSYNC); rename('a', 'b'); new('b'); write(f, b'AA')",
         {"b": b"AA"},
     ),
+    "O_DSYNC, not used": ("new('a', b'x'); close(open('a', O_WRONLY | O_DSYNC))", {"a": b""}),
+    "O_DSYNC for a header only": (
+        "f = synced('a', b'.' * 1024); pwrite(f, b'x', 512); new('a', b'A', O_DSYNC)",
+        {"a": b"A".ljust(1024, b".")},
+    ),
+    "O_DSYNC, then overwritten": ("new('a', b'AA', O_DSYNC); new('a', b'x')", {"a": b"AA"}),
+    "O_DSYNC in a thread, then overwritten": (
+        "import threading as t; w = t.Thread(target=new, args=['a', b'AA', O_DSYNC])\n"
+        "w.start(); w.join()\nwhile len(listdir('/proc/self/task')) > 1: pass\nnew('a', b'x')",
+        {"a": b"AA"},
+    ),
+    "O_DSYNC, appended by many threads": (
+        "import threading as t; f = new('a', b'', O_DSYNC | O_APPEND)\n"
+        "for n in range(8): t.Thread(target=lambda: [write(f, b'A' * 600) for _ in 'abc']).start()",
+        {"a": b"A" * 600 * 24},
+    ),
+    "O_DSYNC after a truncation": ("new('old', b'A', O_DSYNC | O_TRUNC)", {"old": b"A"}),
+    "O_DSYNC on a duplicate": ("write(dup(new('a', b'A', O_DSYNC)), b'B')", {"a": b"AB"}),
+    "O_DSYNC, opened through /dev/fd": (
+        "write(open(f'/dev/fd/{new(\"a\")}', O_WRONLY | O_DSYNC), b'AA')",
+        {"a": b"AA"},
+    ),
+    "O_SYNC on a file whose inode number is used again": (
+        "close(new('s', b'', O_SYNC)); close(new('s', b'', O_SYNC)); unlink('s'); new('a', b'x')",
+        {"a": b""},
+    ),
     "RWF_DSYNC": ("pwritev(new('a'), [b'AA'], 0, RWF_DSYNC)", {"a": b"AA"}),
     "sync_file_range": (
         "assert libc().sync_file_range(new('a', b'xx'), 0, 0, 7) == 0",
@@ -78,7 +106,7 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         "f = new('a', b'AA')\nif not fork(): setsid(); fsync(f); _exit(0)\nwait(); write(f, b'x')",
         {"a": b"AA"},
     ),
-    "queues of calls are refused": (
+    "io_uring is refused": (
         "import ctypes, errno; libc().syscall(425, 0, 0)\n"
         "assert ctypes.get_errno() == errno.ENOSYS",
         {},
@@ -112,6 +140,25 @@ def test_a_sync_of_everything_counts_for_many_files(machine: Machine, sync: str)
     assert set(machine.files().values()) == {b"A", b"old"}
 
 
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="the numbers of the calls differ")
+def test_queued_writes_and_syncs_are_followed(machine: Machine) -> None:
+    machine.run(
+        "queue(1, new('a'), b'x'); queue(1, new('b', b'', O_DSYNC), b'B')\n"
+        "queue(1, new('c'), b'C', RWF_DSYNC); queue(3, new('d', b'D'))"
+    )
+    machine.cut()
+    assert machine.files() == {"old": b"old", "a": b"", "b": b"B", "c": b"C", "d": b"D"}
+    assert not machine.supervisor.side_effect
+
+
+def test_a_refusal_is_a_side_effect_until_the_node_has_done_without(machine: Machine) -> None:
+    machine.run("libc().syscall(425, 0, 0)")
+    assert "refused it io_uring" in machine.supervisor.side_effect
+    machine.supervisor.forget_side_effect()
+    machine.run("libc().syscall(425, 0, 0)")
+    assert not machine.supervisor.side_effect
+
+
 def test_a_static_program_and_its_children_are_followed(machine: Machine, tmp_path: Path) -> None:
     source = """
         #include <fcntl.h>
@@ -143,9 +190,8 @@ def test_the_evidence_says_what_was_lost_and_what_was_kept(machine: Machine) -> 
     )
     assert machine.cut() == Evidence(
         "n0 lost 3 of 3 unsynced sectors of log, and lost the new size of old, and kept moved (not"
-        " seen being opened), and kept shared (has a name outside the node's directory), and kept"
-        " through (each write is synced)",
-        effect=True,
+        " seen being opened), and kept shared (has a name outside the node's directory)",
+        effect=False,
     )
     assert [machine.files()[name] for name in ("moved", "shared", "through")] == [b"A"] * 3
 
@@ -155,6 +201,29 @@ def test_a_loss_takes_effect_only_if_the_node_has_written(machine: Machine) -> N
     assert machine.cut().effect is False
     machine.run("synced('a', b'A')")
     assert machine.cut() == Evidence("n0 lost nothing, because all was synced", effect=True)
+
+
+@pytest.mark.parametrize(
+    ("start", "work", "effect"),
+    [
+        ("new('pid', b'1')", "synced('a', b'A')", True),
+        ("new('pid', b'1')", "new('lock')", False),
+        ("new('../scratch', b'1')", "new('a', b'x'); new('/dev/null', b'x')", True),
+        ("mkdir('../v'); symlink('../v', 'd')", "new('d/a', b'x'); new('log', b'x')", False),
+        ("", "new('../t', b'x'); rename('../t', '../a'); new('log', b'x')", False),
+    ],
+)
+def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it_served(
+    machine: Machine, start: str, work: str, *, effect: bool
+) -> None:
+    with machine.running(*python(f"{start}\nwrite(1, b'.'); read(0, 1)\n{work}")) as process:
+        assert process.stdout is not None
+        process.stdout.read(1)
+        machine.supply.serve()
+        now, probe = utc_now().timestamp(), machine.directory.with_name("probe")
+        eventually(lambda: probe.write_text("x") > 0 and probe.stat().st_mtime > now)  # It lags.
+        process.communicate()
+    assert machine.cut().effect is effect
 
 
 def test_only_the_named_files_are_hit(tmp_path: Path) -> None:
@@ -224,6 +293,32 @@ def test_a_sync_that_fails_makes_nothing_durable(tmp_path: Path) -> None:
         assert machine.files()["a"] == b""
 
 
+_A, _B, _HOLE = b"A" * 4096, b"B" * 4096, bytes(4096)
+_FAILS = "f = new('a', b'A' * 4096); assert libc().fsync(f) == -1"
+
+
+@pytest.mark.parametrize(
+    ("lives", "survivor"),
+    [
+        ([f"{_FAILS}; fsync(f); write(f, b'B' * 4096); fsync(f)"], _HOLE + _B),
+        ([_FAILS, "assert read(f := new('a'), 1) == b'A'; fsync(f)"], _HOLE),
+        ([f"{_FAILS}; pwrite(f, b'A' * 4096, 0); fsync(f)"], _A),
+        ([_FAILS, "synced('a', b'A')"], _A),
+        ([_FAILS, "import mmap; m = mmap.mmap(new('a'), 0); m[0] = m[0]; m.flush()"], _A),
+        ([f"other = new('a'); {_FAILS}; fsync(other)"], _A),
+    ],
+    ids=["retried", "restarted", "rewritten", "page rewritten", "mapped", "not told"],
+)
+def test_the_pages_of_a_failed_sync_become_durable_only_if_they_are_written_again(
+    machine: Machine, lives: list[str], survivor: bytes
+) -> None:
+    machine.disk.impose(FailingSync())
+    for program in lives:
+        machine.run(program)
+    machine.cut()
+    assert machine.files()["a"] == survivor
+
+
 def test_nothing_is_lost_if_a_process_hides_its_syncs(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -287,7 +382,7 @@ def test_a_file_that_comes_back_has_its_mode_and_entries_by_others_stay(tmp_path
         machine.run("mkdir('d', 0o700); synced('d/a', b'A', 0o400); sync(); unlink('d/a')")
         (machine.directory / "config").touch()
         machine.run("rmdir('d')")
-        assert machine.cut().words == "n0 lost the changes to the names d, d/a"
+        assert machine.cut().words.startswith("n0 lost the changes to the names d, d/a")
         modes = [(machine.directory / name).stat().st_mode & 0o777 for name in ("d", "d/a")]
         assert modes == [0o700, 0o400]
         assert "config" in machine.files()

@@ -1,0 +1,56 @@
+"""The event loop of a live run. Its clock stands still while Hearsay does not run.
+
+After Ctrl-Z or on a frozen machine, every time-out would otherwise be over at once, and the system
+would be blamed for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any, Final, TypeVar
+
+from hearsay.wall_clock import monotonic_ns
+
+Answer = TypeVar("Answer")
+
+BEAT_NS: Final = 100_000_000
+STALL_MIN_NS: Final = 1_000_000_000
+"""The loop reads its clock at least at each beat, so a gap of this length is a *stall*."""
+
+
+class RunLoop(asyncio.SelectorEventLoop):
+    """An event loop whose time is that of ``clock``, in nanoseconds, less all stalls."""
+
+    def __init__(self, clock: Callable[[], int] = monotonic_ns) -> None:
+        super().__init__()
+        self._clock = clock
+        self._read_at = clock()
+        self._stalled_ns = 0
+        self._beat()
+
+    def time(self) -> float:
+        before, self._read_at = self._read_at, self._clock()
+        if self._read_at - before >= STALL_MIN_NS:
+            self._stalled_ns += self._read_at - before - BEAT_NS
+        return (self._read_at - self._stalled_ns) / 1e9
+
+    def stalled_ns(self) -> int:
+        """Return the length of all stalls until now."""
+        self.time()
+        return self._stalled_ns
+
+    def _beat(self) -> None:
+        self.call_later(BEAT_NS / 1e9, self._beat)
+
+
+def run_in_loop(work: Coroutine[Any, Any, Answer]) -> Answer:
+    """Do what ``asyncio.run`` does, in a new ``RunLoop``."""
+    with asyncio.Runner(loop_factory=RunLoop) as runner:
+        return runner.run(work)
+
+
+def stalled_ns() -> int:
+    """Return the length of all stalls of the running loop until now."""
+    loop = asyncio.get_running_loop()
+    return loop.stalled_ns() if isinstance(loop, RunLoop) else 0

@@ -1,0 +1,34 @@
+"""A node that dies or never recovers is blamed, unless Hearsay may have caused that."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.liveness import check_liveness
+from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.histories.cluster.event import Event, NodeDied, Settled
+from hearsay.histories.op import Nanos
+
+SETTLED = Settled(time=Nanos(9), settled=True, detail="")
+
+
+def death(excuse: str) -> NodeDied:
+    return NodeDied(time=Nanos(1), node="n0", status="exit 1", last_lines=(), excuse=excuse)
+
+
+def stuck(excuse: str) -> Settled:
+    return Settled(time=Nanos(9), settled=False, detail="n0 hangs", excuse=excuse)
+
+
+@pytest.mark.parametrize(
+    "events", [[death("EINTR"), SETTLED], [death("EINTR"), stuck("")], [stuck("EINTR")]]
+)
+def test_excused_trouble_is_inconclusive_and_names_the_cause(events: list[Event]) -> None:
+    verdict = check_liveness(events, {})
+    assert isinstance(verdict, Inconclusive)
+    assert "EINTR" in verdict.detail
+
+
+@pytest.mark.parametrize("events", [[death("EINTR"), death(""), SETTLED], [stuck("")]])
+def test_other_trouble_is_invalid(events: list[Event]) -> None:
+    assert isinstance(check_liveness(events, {}), Invalid)
