@@ -105,7 +105,7 @@ class EtcdLease(etcd.Etcd):
     cluster_sizes = (1, 3)
 
     def tolerates(self, kind: str) -> bool:
-        return kind not in ("clock", "skew", "strobe")  # No lease survives a wrong monotonic clock.
+        return kind != "clock"  # No lease survives a monotonic clock that runs at another rate.
 
     def connect(self, node: Node) -> Client:
         return Client(node)

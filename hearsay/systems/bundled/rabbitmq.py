@@ -106,10 +106,6 @@ class RabbitMQ(System):
     partitions: Literal["pause_minority", "autoheal", "ignore"] = "pause_minority"
     wal_bytes: int = 16_000_000
 
-    def tolerates(self, kind: str) -> bool:
-        # These may set the monotonic clock back, and Erlang's VM aborts if it notices that.
-        return kind not in ("clock", "drift", "skew", "strobe")
-
     def command(self, node: Node) -> list[str]:
         # This script changes the user and writes to /var, so we start the VM as it would.
         wrapper = Path(find_program("rabbitmq-server", package="rabbitmq-server")).resolve()

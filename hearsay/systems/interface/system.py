@@ -144,8 +144,8 @@ class System(abc.ABC):
             in Hearsay's own event loop, which saves two changes of thread for each call.  One that
             blocks all the same stops the proxies, too.
         failpoints: The faults that your nodes inject into themselves, through ``impose`` and
-            ``lift``: any of "clock", "disk" (full, slow, read-only, a failing sync), "power" and
-            "crash".  They replace Hearsay's own means, which work from outside.
+            ``lift``: any of "clock" (its rate), "disk" (full, slow, read-only, a failing sync),
+            "power" and "crash".  They replace Hearsay's own means, which work from outside.
             ``hearsay.failpoints`` has the faults of each group.
         interleaves_transactions: False if transactions are executed one at a time.  Otherwise
             clients send them in bursts, to make them conflict.
