@@ -408,20 +408,22 @@ class Ok(Struct, frozen=True, gc=False, tag_field="type", tag="ok"):
     values: tuple[Value, ...] = ()
 
 
-class Failed(Struct, frozen=True, gc=False, tag_field="type", tag="fail"):
-    """The outcome of an operation that certainly took no effect and never will."""
-
+class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):
     reason: str
+    partial: tuple[Value, ...] = ()
+    """What the steps of a transaction had returned before it ended, if another tool's file says."""
 
 
-class Indeterminate(Struct, frozen=True, gc=False, tag_field="type", tag="info"):
+class Failed(_Unanswered, frozen=True, tag_field="type", tag="fail"):
+    """The outcome of an operation that certainly took no effect and never will, for ``reason``."""
+
+
+class Indeterminate(_Unanswered, frozen=True, tag_field="type", tag="info"):
     """The outcome of an operation that may have taken effect, or may yet, at most once.
 
     A time-out is always indeterminate, never ``Failed``: if a lost reply counted as a failure,
     checkers would report anomalies that did not happen.
     """
-
-    reason: str
 
 
 Outcome: TypeAlias = Ok | Failed | Indeterminate

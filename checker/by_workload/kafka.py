@@ -3,6 +3,9 @@
 A log may show a message late, so a message that was never polled is no error by itself.  It is lost
 if a later message of the same log was polled, or if a consumer of that log polled after the last
 send of the history and got nothing.  ``commits`` has the rules for committed offsets.
+
+Transactions that did not end well are judged as by Jepsen. Their polls show what is at an offset,
+but deliver nothing. One of unknown outcome has committed if any of its messages was delivered.
 """
 
 from __future__ import annotations
@@ -43,10 +46,11 @@ class _Message:
     Attributes:
         value: The value that was sent.
         attempts: The transactions that sent it and were not refused.
-        acknowledged: The first of ``attempts`` that was acknowledged.
+        acknowledged: The first of ``attempts`` that is known to have committed.
         refused: The first transaction that sent it and was refused.
         places: Maps each offset of the message to the first transaction that saw it there.
-        polled: The first transaction that polled it.
+        polled: The first acknowledged transaction that polled it.
+        glimpsed: The first other transaction that polled it.
     """
 
     value: Scalar
@@ -55,6 +59,7 @@ class _Message:
     refused: Op | None = None
     places: dict[int, Op] = field(default_factory=dict)
     polled: Op | None = None
+    glimpsed: Op | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,9 +80,10 @@ class KafkaChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}
+        committed = _committed_unknowns(history)
         for op in history.ops:
             if isinstance(op.call, Txn):
-                _take(op, logs)
+                _take(op, logs, has_committed=isinstance(op.outcome, Ok) or op.index in committed)
         found = [wrong for log in logs.values() for wrong in log.anomalies()]
         is_late = _after_last_send(history, logs.values())
         lost = [wrong for log in logs.values() for wrong in log.lost(is_late)]
@@ -103,7 +109,7 @@ def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], b
 
     A send of unknown outcome never ends, so only its beginning counts.
     """
-    sends = [act.op for log in logs for act in log.acts if act.sends]
+    sends = [act.op for log in logs for act in log.acts if act.may_have_sent]
     begun = max((op.index for op in sends), default=-1)
     answered = [op for op in sends if isinstance(op.outcome, Ok)]
     ended = max((op.completed for op in answered), default=None)
@@ -115,32 +121,50 @@ def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], b
     )
 
 
-def _take(op: Op, logs: dict[str, _Log]) -> None:
+def _committed_unknowns(history: History) -> set[int]:
+    """Return the indices of the transactions of unknown outcome whose messages were delivered."""
+    senders: dict[Hashable, list[Op]] = {}
+    delivered: set[Hashable] = set()
+    for op in history.ops:
+        for step, answer in answered_steps(op.call, op.outcome):
+            if isinstance(step, Send) and not isinstance(op.outcome, Failed):
+                senders.setdefault((step.key, identity(step.element)), []).append(op)
+            elif isinstance(step, Poll) and isinstance(answer, tuple):
+                delivered.update((step.key, identity(value)) for value in answer[1::2])
+    return {ops[0].index for name, ops in senders.items() if len(ops) == 1 and name in delivered}
+
+
+def _take(op: Op, logs: dict[str, _Log], *, has_committed: bool) -> None:
     """Record each send and poll of the transaction ``op`` in ``logs``, which is indexed by key."""
     acts: dict[str, _Act] = {}
-    for step, answer in answered_steps(op.call, op.outcome):
+    told = op.outcome if isinstance(op.outcome, Ok) else Ok(op.outcome.partial)
+    for step, answer in answered_steps(op.call, told):
         if not isinstance(step, Send | Poll):
             continue
         log = logs.setdefault(step.key, _Log(step.key))
-        act = acts.setdefault(step.key, _Act(op))
+        act = acts.setdefault(step.key, _Act(op, has_committed))
         match step, answer:
             case Send(element=element), _:
-                log.record_send(op, element)
-                act.sends.append(_Placed(_offset(answer), identity(element)))
+                log.record_send(act, element)
+                # The offsets of an aborted transaction are holes, or are used again.
+                act.sends.append(
+                    _Placed(_offset(answer) if has_committed else None, identity(element))
+                )
             case Poll(start=start), tuple() as shown if shown:
                 act.start = act.start if act.polls else start
                 for offset, value in zip(shown[::2], shown[1::2], strict=True):
                     act.polls.append(_Placed(_offset(offset), identity(value)))
                     message = log.message(value)
-                    if message.polled is None or op.completed < message.polled.completed:
+                    if not isinstance(op.outcome, Ok):
+                        message.glimpsed = message.glimpsed or op
+                    elif message.polled is None or op.completed < message.polled.completed:
                         message.polled = op
             case Poll(start=start), _ if isinstance(op.outcome, Ok):
                 log.empty_polls.append((op, start))
             case _:
                 pass
-    if not isinstance(op.outcome, Failed):
-        for key, act in acts.items():
-            logs[key].took(act)
+    for key, act in acts.items():
+        logs[key].took(act)
 
 
 def _offset(reported: object) -> int | None:
@@ -155,9 +179,14 @@ class _Act:
     """
 
     op: Op
+    has_committed: bool
     sends: list[_Placed] = field(default_factory=list)
     polls: list[_Placed] = field(default_factory=list)
     start: int | None = None
+
+    @property
+    def may_have_sent(self) -> bool:
+        return bool(self.sends) and not isinstance(self.op.outcome, Failed)
 
 
 @dataclass(slots=True)
@@ -177,13 +206,13 @@ class _Log:
     def message(self, value: Scalar) -> _Message:
         return self.messages.setdefault(identity(value), _Message(value))
 
-    def record_send(self, op: Op, value: Scalar) -> None:
-        message = self.message(value)
+    def record_send(self, act: _Act, value: Scalar) -> None:
+        op, message = act.op, self.message(value)
         if isinstance(op.outcome, Failed):
             message.refused = message.refused or op
             return
         message.attempts.append(op)
-        if isinstance(op.outcome, Ok):
+        if act.has_committed:
             message.acknowledged = message.acknowledged or op
 
     def took(self, act: _Act) -> None:
@@ -200,7 +229,8 @@ class _Log:
         last_sends: dict[ProcessId, tuple[int, Op]] = {}
         last_polls: dict[ProcessId, Op] = {}
         for act in self.acts:
-            yield from self._sends(act, last_sends)
+            if act.may_have_sent:
+                yield from self._sends(act, last_sends)
             yield from self._polls(act, known, last_polls)
 
     def lost(self, is_late: Callable[[Op], bool]) -> Iterator[Anomaly]:
@@ -218,25 +248,33 @@ class _Log:
             if message.polled is not None or message.acknowledged is None:
                 continue
             offset = max(message.places, default=None)
+            is_torn = not isinstance(message.acknowledged.outcome, Ok)
             if latest is not None and offset is not None and offset <= min(latest.places):
                 poll, why = latest.polled, f"{_message(latest)} at offset {min(latest.places)} was"
-            elif empty is not None and (offset is None or offset >= (start or 0)):
+            elif empty is not None and not is_torn and (offset is None or offset >= (start or 0)):
                 poll, why = empty, f"process {empty.process} got nothing when it"
             else:
                 continue
             where = self._name if offset is None else f"offset {offset} of {self._name}"
+            sent = (
+                "sent, in a transaction of which another message was polled,"
+                if is_torn
+                else "acknowledged"
+            )
+            never = " by a transaction that ended ok" if message.glimpsed else ""
             text = (
-                f"{_message(message)} was acknowledged at {where}, but never polled, although "
+                f"{_message(message)} was {sent} at {where}, but never polled{never}, although "
                 f"{why} polled{' after the last send' if poll is empty else ''}"
             )
-            yield self._anomaly("lost-write", filter(None, [message.acknowledged, poll]), text)
+            ops = filter(None, [message.acknowledged, message.glimpsed, poll])
+            yield self._anomaly("lost-write", ops, text)
 
     def flows(self, *, atomic: bool) -> Iterator[Flow]:
         """Yield dependencies: the sender of a message must come before all who polled it.
 
         If ``atomic`` is true, senders must also come in the order of their messages' offsets.
         """
-        for act in self.acts:
+        for act in (act for act in self.acts if act.has_committed):
             for name in dict.fromkeys(polled.name for polled in act.polls):
                 yield from self._flow(
                     "wr", self._sender(name), act.op, f"polled {self._value(name)}"
@@ -281,10 +319,10 @@ class _Log:
     def _origins(self) -> Iterator[Anomaly]:
         """Report polled messages whose send failed, never happened, or began after the poll."""
         for message in self.messages.values():
-            if message.polled is not None:
-                sends = [*message.attempts, *filter(None, [message.refused])]
+            sends = [*message.attempts, *filter(None, [message.refused])]
+            if poll := message.polled or (None if sends else message.glimpsed):
                 seen = f"{_message(message)} was polled from {self._name}"
-                if wrong := without_origin(message.polled, sends, seen, _TERMS, message.value):
+                if wrong := without_origin(poll, sends, seen, _TERMS, message.value):
                     yield wrong
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:

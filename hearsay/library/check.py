@@ -227,7 +227,7 @@ def check(
         reading = _read(name, partial(read, time_unit=time_unit), rename or {}, spec)
     progress.judging(len(reading.history.ops))
     budget = replace(budget, bytes_max=budget.bytes_max // jobs)
-    judgement = replace(_judge(name, reading, asked, spec, budget), command=command)
+    judgement = replace(_judge_alternatives(name, reading, asked, spec, budget), command=command)
     if draw is not None:
         _draw_cycles(spec, judgement.history, replace(budget, explaining=None), Path(draw))
     if report is True:
@@ -343,6 +343,21 @@ def _read(
             fit = f"; it fits {fitting}" if (fitting := options_for(read)) else ""
             raise BadInput(f"{path}: op {op.index} is {call!r}, so {_NO_REGISTER}{fit}")
     return reading
+
+
+def _judge_alternatives(
+    path: str, reading: Reading, asked: CheckOptions, spec: CheckSpec, budget: Budget
+) -> Judgement:
+    """Judge a file; it is invalid only if it is so in every sensible way to read it."""
+    best = _judge(path, reading, asked, spec, budget)
+    for history, left_out in reading.alternatives:
+        if best:
+            break
+        other = replace(reading, history=history, left_out=left_out)
+        judgement = _judge(path, other, asked, spec, budget)
+        if judgement.word != "invalid":
+            best = judgement
+    return best
 
 
 def _judge(

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from hearsay.histories.call import Call, Outcome, StockCall, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
@@ -109,3 +109,11 @@ class Codec(Protocol):
         Raises:
             Unreadable: The invocation or the completion does not fit this codec.
         """
+
+
+@runtime_checkable
+class Ambiguous(Protocol):
+    """A codec that may find more than one sensible way to read a file."""
+
+    def alternatives(self) -> Iterable[Codec]:
+        """Return a codec for each of the other ways; call this after ``suited_to``."""

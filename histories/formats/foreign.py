@@ -61,13 +61,12 @@ def read_foreign(
             parsed.entries,
             codec,
             nemesis=parsed.nemesis,
+            unparsed=parsed.left_out,
             nil_is_absent=format_.startswith("porcupine"),
             in_order=format_ not in _WITHOUT_ORDER,
             time_unit=time_unit or ("ns" if format_ == "etcd-report" else None),
         )
-    return made._replace(
-        left_out=(*parsed.left_out.items(), *made.left_out), notes=(*parsed.notes, *made.notes)
-    )
+    return made._replace(notes=(*parsed.notes, *made.notes))
 
 
 def read_export(
@@ -113,6 +112,8 @@ def _parse(
         case "porcupine-json":
             maps = Documents(source).maps(progress)
             parsed.entries = porcupine.entries_of(porcupine.operations_of(maps, renamed))
+        case "porcupine-events":
+            parsed.entries = porcupine.entries_of_events(Documents(source).maps(progress), renamed)
         case "porcupine-page":
             parsed.entries = porcupine.entries_of(_shown(source, renamed, progress))
         case "etcd-report":

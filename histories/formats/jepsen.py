@@ -94,7 +94,7 @@ class Jepsen:
                 error=in_words(entry["error"]) if "error" in entry else "",
                 time=time,
                 node=in_words(entry["node"]) if "node" in entry else "",
-                final=get("final?") is True,
+                final=get("final?") is True or get("final-read?") is True,
                 unused=() if is_ordinary else _unused(entry),
                 record=None if is_ordinary else entry,
             )
@@ -170,8 +170,8 @@ def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
 
 _DIGITS: Final = re.compile(r"[0-9]{1,19}")
 _FIELDS: Final = ("process", "type", "f", "time", "key")
-_ORDINARY: Final = frozenset({*_FIELDS, "value", "error", "final?", "client", "node"}).union(
-    ("index", "op-index", "exception", "debug")
+_ORDINARY: Final = frozenset({*_FIELDS, "value", "error", "client", "node"}).union(
+    ("final?", "final-read?", "index", "op-index", "exception", "debug")
 )
 """The fields that are used, or that Jepsen adds without changing what an entry means."""
 

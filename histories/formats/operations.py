@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
-from hearsay.histories.formats.codec import Codec, LeftOut, Unreadable, unknown_field
+from hearsay.histories.formats.codec import Ambiguous, Codec, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import Times, times_of
@@ -20,6 +20,13 @@ NO_ORDER: Final = (
 )
 
 
+class Alternative(NamedTuple):
+    """Another sensible way to read the same file, with what it leaves out."""
+
+    history: History
+    left_out: tuple[tuple[str, int], ...]
+
+
 class Assembled(NamedTuple):
     """Another tool's history, converted to operations.  For the fields see ``read.Reading``."""
 
@@ -28,6 +35,7 @@ class Assembled(NamedTuple):
     notes: tuple[str, ...]
     timed: bool
     time_unit: str | None
+    alternatives: tuple[Alternative, ...]
 
 
 def assemble(
@@ -35,6 +43,7 @@ def assemble(
     codec: Codec,
     *,
     nemesis: Sequence[HistoryEntry] = (),
+    unparsed: Counter[str] | None = None,
     nil_is_absent: bool = False,
     in_order: bool = True,
     time_unit: str | None = None,
@@ -49,6 +58,7 @@ def assemble(
         entries: In the order of the file, without those of the nemesis.
         codec: Says what the entries mean.
         nemesis: The entries of the nemesis, which become faults.
+        unparsed: Counts what the file's parser has left out, by reason.
         nil_is_absent: See ``Codec.suited_to``.
         in_order: True if the entries are roughly in the order in which they happened.
         time_unit: The unit of the entries' times; see ``times_of``.
@@ -60,7 +70,8 @@ def assemble(
     times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
     suited = codec.suited_to(entries, nil_is_absent=nil_is_absent)
     read = suited.vocabulary.fields
-    left_out = unknown_fields(n for entry in entries for n in entry.unused if n not in read)
+    left_out = Counter(unparsed)
+    left_out += unknown_fields(n for entry in entries for n in entry.unused if n not in read)
     notes = times.notes
     if are_invoked:
         spans = _calls(entries, times.of, left_out)
@@ -69,10 +80,13 @@ def assemble(
         notes = notes if times.measured else (NO_ORDER,)
     spans.sort()
     free = max((entry.process for entry in entries), default=0) + 1
-    ops = tuple(_operations(spans, suited, free, left_out))
     faults = faults_of(nemesis, entries, times)
-    history = History(ops, faults)
-    return Assembled(history, tuple(left_out.items()), notes, times.measured, times.unit)
+    made: list[Alternative] = []
+    for each in (suited, *(suited.alternatives() if isinstance(suited, Ambiguous) else ())):
+        unused = left_out.copy()
+        ops = tuple(_operations(spans, each, free, unused))
+        made.append(Alternative(History(ops, faults), tuple(unused.items())))
+    return Assembled(*made[0], notes, times.measured, times.unit, tuple(made[1:]))
 
 
 def unknown_fields(unused: Iterable[str]) -> Counter[str]:

@@ -1,4 +1,4 @@
-"""Read histories of Porcupine: its operations as JSON, or its HTML visualization (the *page*).
+"""Read histories of Porcupine: its operations or events as JSON, or its visualization (the *page*).
 
     {"ClientId": 4, "Input": {"Op": "put", "Key": "x", "Value": "2"}, "Call": 5,
      "Output": {}, "Return": 9}
@@ -15,7 +15,9 @@ about the state: the compare-and-set found another value, or the key was absent.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
 from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
@@ -44,6 +46,10 @@ _LARGEST: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
 _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
 _CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
 """The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
+_KINDS: Final = {
+    **dict.fromkeys(("false", "0", "call"), "call"),
+    **dict.fromkeys(("true", "1", "return"), "return"),
+}
 
 _UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
 _REFUSAL: Final = re.compile(r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject")
@@ -139,6 +145,40 @@ def operations_of(
             error=error,
             unused=(*others, *asked.rest("Input"), *output.rest("Output")),
         )
+
+
+def entries_of_events(
+    maps: Iterable[tuple[int, Data]], renamed: Mapping[str, str]
+) -> list[HistoryEntry]:
+    """Convert (index, JSON record) pairs of Porcupine's events, which have no times, to entries.
+
+    An event is ``{"ClientId": 4, "Kind": false, "Value": ..., "Id": 7}``. ``Kind`` is false for a
+    call and true for its return, which has the same ``Id``. ``Value`` is the Input or the Output.
+
+    Raises:
+        Strange: An event is malformed, or its ``Id`` does not fit.
+    """
+    records: dict[int, dict[Data, Data]] = {}
+    calling: dict[str, int] = {}
+    for number, value in maps:
+        fields = _fields(value)
+        kind, name = _KINDS.get(in_words(fields.pop("kind", None)).lower()), fields.pop("id", None)
+        if kind is None or name is None:
+            raise Strange("an event needs an Id, and a Kind that is false or true", number)
+        if (str(name) in calling) != (kind == "return"):
+            raise Strange("must be that of one call, and then of its return", number, "Id")
+        if kind == "call":
+            calling[str(name)] = number
+        record = records.setdefault(number if kind == "call" else calling.pop(str(name)), {})
+        record |= {kind: number, "input" if kind == "call" else "output": fields.pop("value", None)}
+        record |= {field: item for field, item in fields.items() if field not in record}
+    try:
+        entries = entries_of(operations_of(records.items(), renamed))
+    except Strange as error:
+        at = records[error.number]["return" if error.field == "Output" else "call"]
+        raise Strange(error.problem, cast("int", at), "Value") from error
+    entries.sort(key=lambda entry: cast("int", entry.time))
+    return [replace(entry, time=None) for entry in entries]
 
 
 def operations_on(page: Data, line: int, renamed: Mapping[str, str]) -> Iterator[Operation]:
@@ -254,9 +294,11 @@ def _ending(operation: Operation) -> tuple[str, Data, str]:
 def _telling_old(operations: Sequence[Operation]) -> set[str]:
     """Return the kinds of writes that answer with the old value.
 
-    These answer with a value of the type that they write, and not always with the new value.
+    These answer with a value of the type that they write, and not always with the new value. Unless
+    they append, most of their answers have been written before; else they are receipts.
     """
-    answering: set[str] = set()
+    first_sent = {(str(each.key), str(each.asked)): each.called for each in reversed(operations)}
+    lead_of_old = Counter[str]()
     differing: set[str] = set()
     for each in operations:
         given, output = each.asked, each.answered
@@ -268,9 +310,11 @@ def _telling_old(operations: Sequence[Operation]) -> set[str]:
             is_new = (
                 str(output).endswith(str(given)) if each.f == "append" else is_same(output, given)
             )
-            answering.update([each.f] if output else ())
+            if output and (each.f == "append" or not is_new):
+                is_old = first_sent.get((str(each.key), str(output)), inf) <= _ended(each)
+                lead_of_old[each.f] += 1 if each.f == "append" or is_old else -1
             differing.update(() if is_new else [each.f])
-    return answering & differing
+    return {f for f, lead in lead_of_old.items() if lead >= 0} & differing
 
 
 def _ended(operation: Operation) -> float:
@@ -374,6 +418,8 @@ def _answer(f: str, output: _Struct) -> Data:
         answer = {PREVIOUS: None if there is False or old == "" else old}
     else:
         answer = True if f == "cas" and done is True else output.take(*_VALUES)
+        if f in _WRITES and not answer and (version := output.take("version")):
+            answer = {"version": version}  # Reads may return it with the value.
     output.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
     return answer
 

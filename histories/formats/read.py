@@ -18,7 +18,8 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
 from hearsay.histories.formats.foreign import read_export, read_foreign
-from hearsay.histories.formats.operations import unknown_fields
+from hearsay.histories.formats.jepsen import Strange
+from hearsay.histories.formats.operations import Alternative, unknown_fields
 from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, sources_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
 from hearsay.histories.history import History
@@ -29,12 +30,18 @@ from hearsay.histories.pairing import history_of
 FORMATS: Final = (
     *("journal", "notation"),
     *("jepsen-edn", "jepsen-json", "jepsen-text", "jepsen-log"),
-    *("porcupine-log", "porcupine-json", "porcupine-page"),
+    *("porcupine-log", "porcupine-json", "porcupine-events", "porcupine-page"),
     *("etcd-report", "dbcop-json", "isolation-text"),
 )
 
 _WITH_ANY_UNIT: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")
 """The formats whose times are bare numbers, in a unit of the writer's choice."""
+
+_OTHER_FORMATS: Final = (
+    ". To check a format that Hearsay does not read, pass a dict for each call in Python:"
+    ' hearsay.check([{"process": 0, "f": "write", "key": "x", "value": 1, "start": 0.1,'
+    """ "end": 0.2}, ...], model="register"); see 'hearsay docs histories'"""
+)
 
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
@@ -54,6 +61,7 @@ class Reading:
         timed: True if the times are those of the file. Otherwise they only give an order.
         time_unit: The unit of the file's times; ``None`` if nothing shows it.
         events: A journal's events, such as faults.
+        alternatives: The other sensible ways to read the file, if it is ambiguous.
     """
 
     history: History
@@ -64,6 +72,7 @@ class Reading:
     timed: bool = True
     time_unit: str | None = "ns"
     events: Sequence[Event] = ()
+    alternatives: tuple[Alternative, ...] = ()
 
 
 def read_history(
@@ -97,20 +106,25 @@ def read_history(
     chosen = "etcd-report" if len(sources) > 1 else format or _format_of(source, beginning)
     if time_unit is not None and chosen not in _WITH_ANY_UNIT:
         raise source.error_at(f"--time-unit does not apply to the format {chosen}: leave it out")
-    match chosen:
-        case "journal":
-            return _journal(source, progress)
-        case "notation":
-            text = "".join(source.pieces(progress))
-            return Reading(_notation(text, str(source.path)), chosen)
-        case "jepsen-edn" if beginning.startswith(EXPORT_BEGINS) and time_unit is None:
+    if chosen == "journal":
+        return _journal(source, progress)
+    try:
+        if chosen == "notation":
+            return Reading(_notation("".join(source.pieces(progress)), str(source.path)), chosen)
+        if chosen == "jepsen-edn" and beginning.startswith(EXPORT_BEGINS) and time_unit is None:
             history, events, left_out = read_export(source, codec, rename, progress)
             return Reading(history, chosen, left_out=left_out, events=events)
-        case _:
-            made = read_foreign(
-                sources, chosen, codec, renamed=rename, time_unit=time_unit, progress=progress
-            )
-            return Reading(format=chosen, **made._asdict())
+        made = read_foreign(
+            sources, chosen, codec, renamed=rename, time_unit=time_unit, progress=progress
+        )
+    except MalformedHistory as error:
+        # Any JSON begins like Jepsen's, and any table of numbers like notation.
+        cause = error.__cause__
+        if cause.number == 0 if isinstance(cause, Strange) else error.line == 1 and not error.field:
+            place = Place(error.line or 1, error.column or 1)
+            raise source.error_at(error.problem + _OTHER_FORMATS, place, error.field) from error
+        raise
+    return Reading(format=chosen, **made._asdict())
 
 
 def opening_of(path: Path) -> Opened | None:
@@ -138,10 +152,13 @@ def _format_of(source: TextFile, beginning: str) -> str:
             return name
     raise source.error_at(
         f"unknown format: the file begins with {start[:20]!a}, but must be a journal, EDN, JSON, "
-        "a Jepsen log or notation (see 'hearsay docs histories')",
+        f"a Jepsen log or notation{_OTHER_FORMATS}",
         BEGINNING,
     )
 
+
+_FIELDS: Final = r"(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?"
+"""Matches some fields of a JSON object, with the objects in them."""
 
 _BEGINNINGS: Final = tuple(
     (name, re.compile(pattern, re.DOTALL))
@@ -157,6 +174,11 @@ _BEGINNINGS: Final = tuple(
             "dbcop-json",
             r'(?:\{(?=\s*"(?:params|info|start|end|data)").*?"data"\s*:\s*)?'
             r'\[[\s,\[\]]*\[\s*\{\s*"(?:events|committed|success)"',
+        ),
+        (
+            "porcupine-events",
+            rf'\[?\s*\{{(?={_FIELDS}"(?i:id)"\s*:)'
+            rf'(?={_FIELDS}"(?i:kind"\s*:\s*(?:false|true|0|"call)))',
         ),
         (
             "porcupine-json",

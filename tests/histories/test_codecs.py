@@ -303,8 +303,7 @@ def test_aborted_transaction_keeps_its_polls_and_loses_its_sends() -> None:
     sent: Data = ["send", "x", 1]
     seen: Data = ["poll", {"y": [[0, 2]]}]
     assert readings(Logs(), ("txn", [sent, ["poll"]], "fail", [sent, seen])) == [
-        Exchange(Txn("", (Send("x", 1),)), Failed("failed")),
-        Exchange(Txn("", (Poll("y"),)), Ok(((0, 2),))),
+        Exchange(Txn("", (Send("x", 1), Poll("y"))), Failed("failed", partial=(None, (0, 2))))
     ]
 
 

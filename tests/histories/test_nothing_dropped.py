@@ -267,7 +267,7 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
     ("asked", "calls", "valid", "invalid"),
     [
         ("register", "write nil -> 5; read nil -> _", "5", "6"),
-        ("register", "write 4 -> 5; read nil -> _", "5", "4"),
+        ("register", "write 4 -> 5; read nil -> _", "5", "6"),
         ("register", "write nil -> 5; write nil ?; read nil -> 6; read nil -> _", "6", "7"),
         ("register", "write [0 [nil 3]] -> [0 [1 3]]; read [0 nil] -> [0 _]", "[1 3]", "[2 3]"),
         ("register", "write 1 -> 1; swap 2 -> _; read nil -> 2", "1", "2"),
@@ -379,6 +379,7 @@ def test_a_clients_order_bounds_a_growing_number(expected: str, seen: int, tmp_p
 
 PUT: Call = ("put", {"Value": "a"}, {})
 GET: Call = ("get", {}, {"Value": "a"})
+SWAP: Call = ("put", {"Value": "b"}, {"Value": "a"})
 ADD = ("add", {"Value": 1}, {"Ok": True})
 
 
@@ -393,7 +394,7 @@ ADD = ("add", {"Value": 1}, {"Ok": True})
         ("register", [PUT, GET], ("delete", {}), {"Found": True}, {"Found": False}),
         ("register", [PUT, GET, ("delete", {}, {})], ("delete", {}), False, {"Found": True}),
         ("register", [PUT], ("put", {"Value": "b"}), {"Previous": "a"}, {"Previous": None}),
-        ("register", [PUT], ("put", {"Value": "b"}), {"Value": "a"}, {"Value": "c"}),
+        ("register", [PUT, SWAP], ("put", {"Value": "c"}), {"Value": "b"}, {"Value": "a"}),
         ("kv", [PUT], (3, {"Value": "b"}), {"Value": "a"}, {"Value": "ab"}),
         ("kv", [PUT, GET], ("append", {"Value": "b"}), {"Value": "ab"}, {"Value": "c"}),
         ("queue", [("push", {"Value": 1}, {})], ("pop", {}), 1, {"Value": 0, "Ok": False}),

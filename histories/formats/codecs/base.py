@@ -14,7 +14,6 @@ from hearsay.histories.call import (
     GenerateId,
     Indeterminate,
     Ok,
-    Outcome,
     Read,
     Scalar,
     Value,
@@ -207,7 +206,7 @@ def repeats(output: Data, given: Data) -> bool:
     return given is None or is_same(output, given)
 
 
-def outcome_without_answer(completion: HistoryEntry | None) -> Outcome:
+def outcome_without_answer(completion: HistoryEntry | None) -> Failed | Indeterminate:
     """Return the outcome of a call that did not end "ok", or has no completion."""
     if completion is None:
         return UNFINISHED
@@ -248,6 +247,8 @@ def _pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
             return (key, value) if is_answer else None
         case [key, value]:
             return key, value
+        case [key, value, version] if entry.type == "ok":
+            return key, [value, version]
         case int() | str() as key if entry.f in DELETES and not is_status(key):
             return key, None
         case int() | str() as key if entry.f in READS and entry.type == "invoke":

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
+from msgspec import structs
+
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
 from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
@@ -23,6 +25,7 @@ _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partit
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
 _OFFSETS: Final = ("commit", "list-committed")
+_SEEK: Final = "seek-to-beginning?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +38,8 @@ class Logs:
     The first line is an invocation, the second its completion. The completion has each message as
     ``[offset message]``; an unknown offset is nil. A consumer polls each log from where it last
     stopped. After an ``:assign``, the consumer forgets its position in every log that was not
-    assigned. After a ``:subscribe``, its positions may change at any time.
+    assigned, and in all logs if it has the mark ``:seek-to-beginning?``. After a ``:subscribe``,
+    its positions may change at any time.
 
     Hearsay's own histories also have transactions of the steps ``[:commit k 4]`` and
     ``[:list-committed k 4]``, which Maelstrom's clients make without recording them.
@@ -48,7 +52,7 @@ class Logs:
     starts: Mapping[int, Mapping[str, int | None]] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(
-        frozenset({"txn"}), steps=frozenset({"send", "poll", *_OFFSETS})
+        frozenset({"txn"}), steps=frozenset({"send", "poll", *_OFFSETS}), fields=frozenset({_SEEK})
     )
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
@@ -58,6 +62,8 @@ class Logs:
         starts: dict[int, Mapping[str, int | None]] = {}
         for entry in entries:
             at = consumers.setdefault(entry.process, {})
+            if entry.record and entry.record.get(_SEEK):
+                at.update(dict.fromkeys(at))
             match entry:
                 case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
                     # After a call of unknown outcome, the consumer may not read the new logs.
@@ -94,20 +100,20 @@ class Logs:
             polls.append(Poll(log, starts.pop(log, None)))
             seen.append(tuple(scalar(part) for message in messages for part in message))
         steps = tuple(send for send, _ in sends)
+        offsets = [offset for _, offset in sends]
         if answered is not None and answered.type == "ok":
             if not polls and any(step[0] == "poll" for step in _steps(entry)):
                 # The consumer got nothing from any of the logs that it reads.
                 polls = [Poll(log, start) for log, start in starts.items()]
                 seen = [()] * len(polls)
-            offsets = (offset for _, offset in sends)
             yield Exchange(Txn(STORE, (*steps, *polls)), Ok((*offsets, *seen)))
             if asked.value is not None and asked is not answered:
                 yield from _not_repeated(asked, entry, steps)
             return
-        if steps or not polls:
-            yield Exchange(Txn(STORE, steps), outcome_without_answer(answered))
-        if polls:  # Polled messages must be right even if the transaction does not commit.
-            yield Exchange(Txn(STORE, tuple(polls)), Ok(tuple(seen)))
+        outcome = outcome_without_answer(answered)
+        if polls or any(offset is not None for offset in offsets):
+            outcome = structs.replace(outcome, partial=(*offsets, *seen))
+        yield Exchange(Txn(STORE, (*steps, *polls)), outcome)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +125,9 @@ class RawLogs(Logs):
     """
 
     vocabulary: ClassVar = Vocabulary(
-        frozenset({"read", "txn"}), steps=frozenset({"append", "poll", "send"})
+        frozenset({"read", "txn"}),
+        steps=frozenset({"append", "poll", "send"}),
+        fields=frozenset({_SEEK}),
     )
 
 

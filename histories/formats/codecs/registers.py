@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import ClassVar, Final, Self
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import ClassVar, Final, Self, TypeGuard
 
 from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
 from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
@@ -16,16 +16,22 @@ from hearsay.histories.formats.codecs.base import (
     answered_with,
     in_edn,
     is_same,
-    is_status,
     outcome_without_answer,
     repeats,
     scalar,
     unused_answer,
 )
+from hearsay.histories.formats.codecs.receipts import (
+    HeldValue,
+    Interpretation,
+    Sent,
+    are_old_values,
+    interpretations,
+)
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 CORRECTED: Final = LeftOut("values of writes whose :ok names another value, which was used instead")
-GUESSED: Final = LeftOut("nils in writes of unknown outcome, filled in from a later read")
+GUESSED: Final = LeftOut("values of writes of unknown outcome, which were taken from a later read")
 WAS_THERE: Final = LeftOut("answers that a delete found its key, of which the order is not judged")
 
 PREVIOUS: Final = "previous"
@@ -46,11 +52,11 @@ class Registers(Objects):
 
     Attributes:
         written: The key and value of every invocation of a write.
-        guessed: The values of unanswered writes that lack them, by the number of the invocation.
+        interpretations: What the writes may have stored; this codec goes by the first.
     """
 
     written: frozenset[tuple[str, Scalar]] = frozenset()
-    guessed: Mapping[int, Data] = field(default_factory=dict)
+    interpretations: Sequence[Interpretation] = (Interpretation(),)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     only_key: ClassVar = "register"
@@ -62,51 +68,68 @@ class Registers(Objects):
         codec = super(Registers, self).suited_to(entries, nil_is_absent=nil_is_absent or deletes)
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
         written = frozenset((key, scalar(value)) for key, value in map(codec.split, writes))
-        has_gaps = any(value is None or "nil" in str(value) for _, value in written)
-        return replace(codec, written=written, guessed=codec.guesses(entries) if has_gaps else {})
+        codec = replace(codec, written=written)
+        sent = list(codec.sent(entries))
+        if all(write.answer is None for write in sent):
+            return codec
+        if are_old_values(sent):
+            entry = next(write.ok for write in sent if write.ok and write.answer is not None)
+            raise Unreadable(
+                "most writes answer with the value of another write; if writes return the old"
+                f" value, use --rename {entry.f}=swap",
+                entry,
+            )
+        seen = [(entry, HeldValue(entry.number, *codec.split(entry))) for entry in entries]
+        reads = [s for e, s in seen if e.f in _READS and e.type == "ok" and s.value is not None]
+        swapped = [
+            each._replace(value=each.value[-1])
+            for entry, each in seen
+            if entry.f == "cas" and type(each.value) is list and each.value
+        ]
+        return replace(codec, interpretations=interpretations(sent, reads, swapped))
 
-    def guesses(self, entries: Sequence[HistoryEntry]) -> dict[int, Data]:
-        """Return a value for writes whose completion would have supplied it, but never came.
+    def sent(self, entries: Sequence[HistoryEntry]) -> Iterator[Sent]:
+        """Yield the writes that did not fail, in the order of their invocations."""
+        ends: dict[int, HistoryEntry] = {}
+        calls: list[tuple[HistoryEntry, HistoryEntry | None]] = []
+        for entry in reversed(entries):
+            if entry.type != "invoke":
+                ends[entry.process] = entry
+            else:
+                calls.append((entry, ends.pop(entry.process, None)))
+        for asked, end in reversed(calls):
+            if asked.f not in _WRITES:
+                continue
+            key, given = self.split(asked)
+            if end is None or end.type == "info":
+                yield Sent(asked.number, key, given)
+            elif end.type == "ok":
+                key, output = self.split_answer(key, end)
+                says_more = any(unused_answer(given, output, end)) and not (
+                    output is False or _is_previous(output)
+                )
+                yield Sent(asked.number, key, given, output if says_more else None, end)
 
-        Each value that is read, though no call wrote it, goes to the earliest such write that fits.
-        """
-        calling: dict[int, HistoryEntry] = {}
-        unanswered_writes: dict[str, dict[int, Data]] = {}
-        explained: set[tuple[str, Scalar]] = set()
-        reads: list[tuple[int, str, Data]] = []
-        is_filled_in = False
-        for entry in entries:
-            key, value = self.split(entry)
-            if entry.f in _WRITES and entry.type == "invoke":
-                calling[entry.process] = entry
-                unanswered_writes.setdefault(key, {})[entry.number] = value
-                explained.add((key, scalar(value)))
-            elif (asked := calling.pop(entry.process, None)) and entry.type != "info":
-                asked_key, given = self.split(asked)
-                unanswered_writes[asked_key].pop(asked.number, None)
-                if entry.type == "ok" and not entry.returned:
-                    explained.add((asked_key, scalar(value)))
-                    is_filled_in |= repeats(value, given) and not is_same(value, given)
-            elif entry.f == "cas" and type(value) is list and value:
-                explained.add((key, scalar(value[-1])))
-            elif entry.f in _READS and entry.type == "ok" and value is not None:
-                reads.append((entry.number, key, value))
-        guessed: dict[int, Data] = {}
-        for read, key, value in reads if is_filled_in else ():
-            if (key, scalar(value)) not in explained:
-                explained.add((key, scalar(value)))
-                writes = unanswered_writes.get(key, {})
-                fitting = (at for at, given in writes.items() if repeats(value, given))
-                if (write := next(fitting, read)) < read:
-                    guessed[write] = value
-                    del writes[write]
-        return guessed
+    def alternatives(self) -> Iterator[Self]:
+        """Yield a codec for each other interpretation of the writes' completions."""
+        return (replace(self, interpretations=(each,)) for each in self.interpretations[1:])
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        if asked.number in self.guessed:
-            call = self.call(self.split(asked)[0], self.guessed[asked.number], asked)
-            return Exchange(call, outcome_without_answer(answered)), GUESSED
-        return super(Registers, self).read(asked, answered)
+        stored, has_versions = self.interpretations[0]
+        if has_versions and asked.f == "cas" and not _has_whole_values(self.split(asked)[1]):
+            raise Unreadable(
+                "the register holds values with their versions, but this compare-and-set has bare"
+                " values; leave out the versions, or use a model of your own",
+                asked,
+            )
+        if asked.number not in stored:
+            return super(Registers, self).read(asked, answered)
+        key, given = self.split(asked)
+        value = stored[asked.number]
+        if answered is None or answered.type != "ok":
+            return Exchange(self.call(key, value, asked), outcome_without_answer(answered)), GUESSED
+        write = Exchange(self.call(self.split_answer(key, answered)[0], value, asked), Ok())
+        return (write,) if repeats(value, given) else (write, CORRECTED)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match value:
@@ -129,12 +152,14 @@ class Registers(Objects):
         self, call: Call, given: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Reading]:
         if isinstance(call, Read):
+            if self.interpretations[0].has_versions and type(output) is list and None in output:
+                output = None  # An absent key may have a version, as in [0 nil].
             said = entry.error if output is None else scalar(output)
             if said == _NOT_FOUND and (call.key, said) not in self.written:
                 return answered_with(call, None)
             is_blank = output is None and not self.nil_is_absent
             return (NIL,) if is_blank else answered_with(call, scalar(output))
-        if isinstance(output, dict) and list(output) == [PREVIOUS] and not is_same(output, given):
+        if _is_previous(output) and not is_same(output, given):
             return self.replacing(call, scalar(output[PREVIOUS]))
         match call:
             case Write() if entry.f in _SWAPS:
@@ -143,8 +168,6 @@ class Registers(Objects):
                 return _compared(call, given, output, entry)
             case Write() if entry.f in DELETES:
                 return self._deleted(call, given, output, entry)
-            case Write() if not (output is None or is_status(output) or is_same(output, given)):
-                return self._corrected(call, given, output, entry)
             case _:
                 return super(Registers, self).answer(call, given, output, entry)
 
@@ -167,21 +190,6 @@ class Registers(Objects):
             if self.absent is None:  # A text may be there, and yet be empty.
                 yield Exchange(CompareAndSet(call.key, None, None), Ok((UNTOLD,)))
         yield from unused_answer(given, output, entry)
-
-    def _corrected(
-        self, call: Write, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
-        """Return a write whose completion has another value; as in Knossos, that one counts."""
-        is_like = type(output) is type(given)
-        if entry.returned or not is_like:
-            return super(Registers, self).answer(call, given, output, entry)
-        if (call.key, scalar(output)) in self.written:
-            raise Unreadable(
-                f"the write of {in_edn(given)[:40]} answers {in_edn(output)[:40]}, the value of "
-                f"another write; if writes return the old value, use --rename {entry.f}=swap",
-                entry,
-            )
-        return Exchange(Write(call.key, scalar(output)), Ok()), CORRECTED
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +219,15 @@ class Texts(Registers):
         if isinstance(call, Append):
             call = Write(call.key, f"{old or ''}{call.element}")
         return super(Texts, self).replacing(call, old)
+
+
+def _is_previous(output: Data) -> TypeGuard[dict[Data, Data]]:
+    return isinstance(output, dict) and list(output) == [PREVIOUS]
+
+
+def _has_whole_values(given: Data) -> bool:
+    """Return whether both values of a compare-and-set are lists or maps."""
+    return isinstance(given, list) and all(isinstance(each, list | dict) for each in given)
 
 
 def _compared(

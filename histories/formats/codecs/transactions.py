@@ -52,6 +52,9 @@ class Transactions:
     reads. There ``[k [a b]]`` describes a key with two cells, and nil leaves a cell alone. So
     ``:insert [k [nil 7]]`` is the transaction "if both cells of k are empty, set the second to 7".
 
+    The steps ``[:insert k v]`` and ``[:update k v]`` of Jepsen's SQL library are writes that may
+    find nothing to do. Their completion then leaves them out.
+
     With Jepsen's independent keys the value is ``[store steps]``, and each store has keys of its
     own. Key x of store 3 is named "3 x".
 
@@ -81,9 +84,14 @@ class Transactions:
     def _read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         store, given = _split(asked)
         if answered is None or answered.type != "ok":
-            yield Exchange(
-                self._txn(store, self._steps(given, asked), asked), outcome_without_answer(answered)
-            )
+            steps, outcome = self._steps(given, asked), outcome_without_answer(answered)
+            txn = self._txn(store, steps, asked)
+            if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
+                # Each write may have had no effect, even if the others were committed.
+                alone = (Txn(txn.key, (step,)) for step in txn.micro if type(step) is not Read)
+                yield from (Exchange(each, outcome) for each in alone)
+            else:
+                yield Exchange(txn, outcome)
             return
         other, output = _split(answered)
         if output is None or is_status(output):
@@ -99,8 +107,10 @@ class Transactions:
                 yield Exchange(txn, Indeterminate("the answer does not say what was read"))
             return
         meant_steps = [] if given is None else self._steps(given, asked)
-        meant = None if given is None else self._txn(store, meant_steps, asked)
         steps = self._steps(output, answered)
+        if any(map(_is_sql, meant_steps)):
+            meant_steps = _effective(meant_steps, steps)
+        meant = None if given is None else self._txn(store, meant_steps, asked)
         txn = self._txn(store if other is None else other, steps, answered)
         if (
             meant is not None
@@ -154,7 +164,7 @@ class Transactions:
                 return Read(name(key))
             case ["append", key, element] if "append" in self.writes:
                 return Append(name(key), scalar(element))
-            case ["w" | "write", key, value] if "write" in self.writes:
+            case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
                 return Write(name(key), scalar(value))
             case ["delete", key] | ["delete", key, None] if self == ANY_STORE:
                 # Only a model can take this: to the checker of transactions, nil is the beginning.
@@ -162,6 +172,19 @@ class Transactions:
             case _:
                 known = " or ".join(_SPELLED[write] for write in ("read", *self.writes))
                 raise Unreadable(f"{in_edn(step)[:60]} is not a possible step; use {known}", entry)
+
+
+def _is_sql(step: list[Data]) -> bool:
+    return step[:1] in (["insert"], ["update"])
+
+
+def _effective(meant: list[list[Data]], done: list[list[Data]]) -> list[list[Data]]:
+    """Return the steps of an invocation without the SQL steps that its completion leaves out."""
+    kept: list[list[Data]] = []
+    for step in meant:
+        if not _is_sql(step) or done[len(kept) : len(kept) + 1] == [step]:
+            kept.append(step)
+    return kept
 
 
 def _split(entry: HistoryEntry) -> tuple[Data, Data]:
