@@ -76,6 +76,7 @@ _OBJECTS: Final = {
     "unexpected-element": "a read may find only elements that some client added",
     "lost-element": "an element must not be lost once its addition was acknowledged or seen",
     "lasting-loss": "the final reads must show every change that was acknowledged",
+    "lasting-divergence": "the final reads of a register must agree",
     "premature-read": "a value must not be read before its write has begun",
     "stale-read": "once the addition of an element is acknowledged or seen, every later read must "
     "find it",

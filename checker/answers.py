@@ -1,14 +1,27 @@
-"""Check that answers were well-formed, and that some final read and each kind of call got one."""
+"""Check that answers were well-formed, and that enough calls got one."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import final
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from typing import Final, final
 
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Txn, function_of
+from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, SECOND, Op
+
+RECOVERY_MIN_NS: Final = 2 * SECOND
+RECOVERY_MAX_NS: Final = 30 * SECOND
+"""A node recovers from a fault until it answers a call again, but within these limits."""
+
+STRIKING_NS: Final = SECOND // 2
+"""A fault may act this long before its beginning is confirmed."""
+
+CALM_CALLS_MIN: Final = 10
+"""Fewer calls than this say nothing about most calls."""
 
 
 @final
@@ -19,11 +32,13 @@ class MalformedAnswer(Exception):
     """
 
 
-def check_answers(history: History) -> Verdict:
+def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     """Return ``Inconclusive``, with the reason, if some kind of call was made but never answered.
 
     Such a run shows nothing about those calls, however many others succeeded.  The verdict is also
     inconclusive if final reads were made but none was answered: it is unknown which data survived.
+    So it is if most calls have an unknown outcome although no fault disturbed them; the journal
+    ``events`` says when such calls were given up.
     It is ``Invalid`` if a client has raised ``MalformedAnswer``.
     """
     malformed = list(_malformed(history))
@@ -51,12 +66,57 @@ def check_answers(history: History) -> Verdict:
         )
     if problems and not malformed:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))
+    if not malformed and (why := _mostly_unknown(history, events)):
+        return Inconclusive(Cause.INCOMPLETE_EVIDENCE, why)
     return conclude(
         malformed,
         Observations(
             used=len(answered), what="kind of call" if len(answered) == 1 else "kinds of calls"
         ),
     )
+
+
+def _mostly_unknown(history: History, events: Sequence[Event]) -> str:
+    """Return a message if most undisturbed calls got no definite answer; else ""."""
+    if not any(isinstance(op.outcome, Indeterminate) for op in history.ops):
+        return ""
+    calm = _undisturbed(history, events)
+    # Thousands of quick final reads must not outweigh the calls that were to test the system.
+    for calls in (calm, [op for op in calm if op.invoked < history.last_reads_from]):
+        unknown = tuple(op for op in calls if isinstance(op.outcome, Indeterminate))
+        if 2 * len(unknown) > len(calls) >= CALM_CALLS_MIN:
+            which = "calls" if calls is calm else "calls before the final reads"
+            return (
+                f"{len(unknown):,} of {len(calls):,} {which} got no definite answer while no fault"
+                f" was active; most frequent reason: {reasons_of(History(unknown))[0].text}"
+            )
+    return ""
+
+
+def _undisturbed(history: History, events: Sequence[Event]) -> list[Op]:
+    """Return the ended calls that overlap neither a fault nor their node's recovery from one."""
+    ended = {event.op: event.time for event in events if type(event) is Completed}
+    calls: dict[str, list[Op]] = {}
+    for op in history.ops:
+        if op.index in ended:
+            calls.setdefault(op.node, []).append(op)
+    calm: list[Op] = []
+    for node, own in calls.items():
+        # If the node of a call is unknown, the answer of any node ends the recovery.
+        answered = [op for op in (own if node else history.ops) if isinstance(op.outcome, Ok)]
+        faults = sorted(history.faults, key=lambda fault: -fault.began)
+        recovered = -1
+        for op in sorted(own, key=lambda op: ended[op.index]):
+            while faults and faults[-1].began - STRIKING_NS <= ended[op.index]:
+                healed = faults.pop().ended
+                at = bisect_left(answered, healed, key=lambda op: op.invoked)
+                took = (answered[at].completed if at < len(answered) else FOREVER) - healed
+                recovered = max(
+                    recovered, healed + min(max(took, RECOVERY_MIN_NS), RECOVERY_MAX_NS)
+                )
+            if op.invoked > recovered:
+                calm.append(op)
+    return calm
 
 
 def _malformed(history: History) -> Iterator[Anomaly]:

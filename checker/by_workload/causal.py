@@ -66,7 +66,7 @@ class CausalChecker:
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
         verdict = conclude(found, tally.count_observations(history), format_count(writes, "write"))
-        return with_losses(verdict, history)
+        return with_losses(verdict, history, order="session")
 
 
 @dataclass(slots=True)

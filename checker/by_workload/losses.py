@@ -1,13 +1,14 @@
-"""Find acknowledged changes that the final reads lack, and count them."""
+"""Find acknowledged changes that the final reads lack, and registers on which they disagree."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from itertools import islice
+from typing import Final, Literal, TypeAlias
 
 from hearsay.checker.by_workload.answers import anomaly, elements_of
-from hearsay.checker.verdict import SHOWN_MAX, Invalid, Verdict, leaving_out, with_loss
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, leaving_out, with_loss
 from hearsay.histories.call import (
     Add,
     Append,
@@ -28,22 +29,34 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.ending import final_reads, has_ending, steps_of, values_read
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.values import identity, same
 
 _CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
 
-def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = False) -> Verdict:
+WriteOrder: TypeAlias = Literal["reads", "session", "real time"]
+"""What shows that one write to a register is later than another.
+
+A write is always later than what its transaction has read or written before. Some models also
+guarantee that of its whole session, or of all writes that ended before it began.
+"""
+
+
+def with_losses(
+    verdict: Verdict, history: History, *, in_real_time: bool = False, order: WriteOrder = "reads"
+) -> Verdict:
     """Return ``verdict`` with the lasting loss in sets, lists, counters and registers, if any.
 
-    A loss makes any verdict invalid. An invalid one keeps its anomalies, and gets the count.
+    A loss makes any verdict invalid, and so do final reads of a register that disagree. An invalid
+    verdict keeps its anomalies, and gets the count.
 
     Args:
         in_real_time: True if the checker demands that every read sees what was acknowledged before
             it began. It has then found any loss already, under another name. Otherwise reads may be
             stale, and only a history that says which of them are final can show a loss.
+        order: The order of writes that the checker demands, if it allows stale reads.
     """
     if in_real_time and not isinstance(verdict, Invalid):
         return verdict
@@ -51,9 +64,11 @@ def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = Fals
     if not is_ending_known and not in_real_time:
         return verdict
     lost: list[tuple[str, Op, Op]] = []
+    diverged: list[Anomaly] = []
+    order = "real time" if in_real_time else order
     count = acknowledged = 0
     nouns: dict[str, None] = {}
-    for key, each in _objects(history).items():
+    for key, each in _objects(history, in_sessions=order == "session").items():
         is_collection = each.consists_of(Add, Append)
         if not is_collection and not is_ending_known:
             continue  # A register's last read in such a file may be just one more stale read.
@@ -67,16 +82,15 @@ def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = Fals
         elif each.consists_of(Increment):
             noun, missed = "increments", each.missing_increments(seen)
         elif each.consists_of(Write, CompareAndSet, Put):
-            noun, missed = "writes", list(each.missing_writes(seen, in_real_time=in_real_time))
+            noun, missed = "writes", list(each.missing_writes(seen, order))
+            diverged += each.divergence(key, seen)
         else:
             continue
         nouns[noun] = None
         acknowledged += len(each.acknowledged())
         count += len(missed)
         lost += [(key, change, read) for change, read in missed[: SHOWN_MAX - len(lost)]]
-    if not count:
-        return verdict
-    if not isinstance(verdict, Invalid):
+    if (count or diverged) and not isinstance(verdict, Invalid):
         found = tuple(
             anomaly(
                 "lasting-loss",
@@ -87,7 +101,8 @@ def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = Fals
             )
             for key, change, read in lost
         )
-        verdict = Invalid(found, more=count - len(found))
+        found = found or tuple(diverged[:SHOWN_MAX])
+        verdict = Invalid(found, more=(count or len(diverged)) - len(found))
     return with_loss(verdict, count, acknowledged, " and ".join(nouns))
 
 
@@ -120,11 +135,15 @@ _Seen = Sequence[tuple[Op, Value]]
 
 @dataclass(slots=True)
 class _Object:
-    """The calls on one key: the steps that may have changed it, and its late reads by index."""
+    """The calls on one key: the steps that may have changed it, and its late reads by index.
+
+    ``overwrites`` has, for the identity of a value, the writes whose clients knew of that value.
+    """
 
     initial: Value
     changes: list[tuple[Op, Call | Micro]] = field(default_factory=list)
     reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
+    overwrites: dict[Hashable, list[tuple[Op, Value]]] = field(default_factory=dict)
 
     def consists_of(self, *kinds: type) -> bool:
         return bool(self.changes) and all(isinstance(step, kinds) for _, step in self.changes)
@@ -163,25 +182,68 @@ class _Object:
             most = max(most, missed, key=len)
         return most
 
-    def missing_writes(self, seen: _Seen, *, in_real_time: bool) -> Iterator[tuple[Op, Op]]:
-        """Yield (write, final read) for each acknowledged write that is newer than such a read.
-
-        Without real time, only the initial value is known to be older than a write.
-        """
+    def missing_writes(self, seen: _Seen, order: WriteOrder) -> Iterator[tuple[Op, Op]]:
+        """Yield (write, final read) for each acknowledged write that is newer than such a read."""
+        writers = self._writers()
         origins = [
-            (read, writers)
+            (read, writers.get(identity(value), []), self._later_than(value, writers))
             for read, value in seen
-            for writers in ([op for op, step in self.changes if same(_written(step), value)],)
-            if (in_real_time if writers else value is None or same(value, self.initial))
+            if identity(value) in writers or self._is_initial(value)
         ]
         for op, _ in self.acknowledged():
-            for read, writers in origins:
-                if precedes(op, read) and all(_is_due(writer, op) for writer in writers):
+            for read, sources, later in origins:
+                if precedes(op, read) and (
+                    not sources
+                    or op.index in later
+                    or (order == "real time" and all(_is_due(each, op) for each in sources))
+                ):
                     yield op, read
                     break
 
+    def divergence(self, key: str, seen: _Seen) -> Iterator[Anomaly]:
+        """Report two final reads that differ, unless a write may still have been on its way."""
+        writers = self._writers()
+        settled = {
+            identity(value): (read, value)
+            for read, value in seen
+            if (sources := writers.get(identity(value)))
+            and all(_is_due(op, other) for op in sources for other, _ in seen)
+        }
+        if len(settled) > 1:
+            (one, this), (other, that), *_ = settled.values()
+            yield anomaly(
+                "lasting-divergence",
+                "Jepsen, final reads",
+                (writers[identity(this)][-1], writers[identity(that)][-1], one, other),
+                f"the final reads of {describe_key(key)} disagree: {_reader(one)} read"
+                f" {describe_value(this)}, and {_reader(other)} read {describe_value(that)}",
+            )
 
-def _objects(history: History) -> dict[str, _Object]:
+    def _is_initial(self, value: Value) -> bool:
+        return value is None or same(value, self.initial)
+
+    def _writers(self) -> dict[Hashable, list[Op]]:
+        writers: dict[Hashable, list[Op]] = {}
+        for op, step in self.changes:
+            writers.setdefault(identity(_written(step)), []).append(op)
+        return writers
+
+    def _later_than(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
+        """Return the indices of the writes that overwrote ``value``, directly or through others."""
+        later: set[int] = set()
+        todo, done = [value], set()
+        while todo:
+            name = identity(value := todo.pop())
+            # A value with several origins does not show which of them was overwritten.
+            if name not in done and len(writers.get(name, ())) == 1 and not self._is_initial(value):
+                done.add(name)
+                for op, written in self.overwrites.get(name, ()):
+                    later.add(op.index)
+                    todo.append(written)
+        return later
+
+
+def _objects(history: History, *, in_sessions: bool) -> dict[str, _Object]:
     objects: dict[str, _Object] = {}
     # Without ``calls``, the history's own first operations have built the initial state.
     initial = history.initial.contents if history.initial.calls else {}
@@ -191,14 +253,32 @@ def _objects(history: History) -> dict[str, _Object]:
             objects[key] = _Object(initial.get(key))
         return objects[key]
 
+    known: dict[tuple[int, str], list[Value]] = {}  # Since a session's last write to a key.
     for op in history.ops:
+        if not in_sessions:
+            known.clear()
         if op.invoked >= history.last_reads_from:  # No earlier read is final.
             for key, value in values_read(op):
                 at(key).reads[op.index] = op, value
+        if _had_no_effect(op):
+            continue
+        answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
         for step in steps_of(op.call):
-            if type(step) is not Read and not _had_no_effect(op):
-                at(step.key).changes.append((op, step))
+            if type(step) is Read:
+                known.setdefault((op.process, step.key), []).extend(islice(answers, 1))
+                continue
+            at(step.key).changes.append((op, step))
+            if type(step) is Write or type(step) is CompareAndSet:
+                older = known.get((op.process, step.key), [])
+                for value in [step.expected, *older] if type(step) is CompareAndSet else older:
+                    later = at(step.key).overwrites.setdefault(identity(value), [])
+                    later.append((op, _written(step)))
+                known[op.process, step.key] = [_written(step)]
     return objects
+
+
+def _reader(read: Op) -> str:
+    return f"process {read.process}" + (f" at {read.node}" if read.node else "")
 
 
 def _had_no_effect(op: Op) -> bool:

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.by_workload.losses import with_losses, with_unread_keys
+from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.consistency_models import implied_by, model_named
 from hearsay.checker.linearizability.check import LinearizabilityChecker
-from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
+from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.call import Enqueue
 from hearsay.histories.history import History
+
+_ORDERS: Final[dict[Condition, WriteOrder]] = {
+    Condition.SEQUENTIAL: "session",
+    Condition.MONOTONIC_READS: "reads",
+}
+"""The conditions that do not order writes by real time."""
 
 
 def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict:
@@ -28,15 +36,24 @@ def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict
             return verdict
         case LinearizabilityChecker():
             verdict = _with_lost_enqueues(with_losses(verdict, history, in_real_time=True), history)
-        case WeakerChecker():
-            verdict = with_losses(verdict, history)
-        case TransactionChecker(models=models):
-            implied = (implied_by(model_named(model)) for model in models)
-            in_real_time = any("strong-snapshot-isolation" in each for each in implied)
-            verdict = with_losses(verdict, history, in_real_time=in_real_time)
+        case WeakerChecker(condition=condition):
+            verdict = with_losses(verdict, history, order=_ORDERS.get(condition, "real time"))
+        case TransactionChecker(models=models, assumed=assumed):
+            implied = {each for model in models for each in implied_by(model_named(model))}
+            in_real_time = "strong-snapshot-isolation" in implied
+            order = _order_of_writes(implied, assumed or KeyAssumptions())
+            verdict = with_losses(verdict, history, in_real_time=in_real_time, order=order)
         case _:
             pass
     return with_unread_keys(verdict, history)
+
+
+def _order_of_writes(models: set[str], assumed: KeyAssumptions) -> WriteOrder:
+    if "strong-read-uncommitted" in models or assumed.linearizable_keys:
+        return "real time"
+    if "strong-session-read-uncommitted" in models or assumed.sequential_keys:
+        return "session"
+    return "reads"
 
 
 def _with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:

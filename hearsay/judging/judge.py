@@ -89,7 +89,7 @@ def checks_of_journal(
         traces: The events that each node recorded, if any.
     """
     checks: dict[str, Callable[[], Verdict]] = {
-        "answers": lambda: in_time(check_answers(history), history),
+        "answers": lambda: in_time(check_answers(history, events), history),
         "liveness": partial(check_liveness, events, traces),
     }
     if any(isinstance(event, Opened) and event.faults for event in events[:1]):

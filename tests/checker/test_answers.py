@@ -5,9 +5,19 @@ from dataclasses import replace
 import pytest
 
 from hearsay.checker.answers import check_answers
-from hearsay.checker.verdict import Inconclusive, Valid
+from hearsay.checker.verdict import Inconclusive, Valid, Verdict
+from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    Opened,
+)
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
+from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.pairing import pair
 
 ANSWERED = "0: write x 1 [1, 2]\n1: read x -> 1 [3, 4]\n"
 
@@ -48,3 +58,53 @@ def test_last_dequeues_that_are_all_in_vain_leave_the_run_unknown() -> None:
     history = parse_history(text)
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(8))), Inconclusive)
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
+
+
+OUTCOMES: dict[str, Outcome] = {".": Ok(), "?": Indeterminate("timeout"), "f": Failed("aborted")}
+
+
+def of_run(story: str, last_reads_from_s: int = 1000) -> Verdict:
+    """Judge a run with one letter a second: an outcome, or a bracket around a fault."""
+    events: list[Event] = [Opened()]
+    for second, letter in enumerate(story):
+        time, op = Nanos(second * SECOND), sum(type(event) is Invoked for event in events)
+        if letter == "[":
+            events.append(FaultBegan(time=time, fault=0, kind="kill", nodes=("n0",), detail=""))
+        elif letter == "]":
+            events.append(FaultEnded(time=time, fault=0, evidence=""))
+        else:
+            process, outcome = ProcessId(op), OUTCOMES[letter]
+            events.append(Invoked(time=time, op=op, process=process, call=Write("x", op)))
+            events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
+    history = replace(pair(events), last_reads_from=Nanos(last_reads_from_s * SECOND))
+    return check_answers(history, events)
+
+
+def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> None:
+    verdict = of_run(".??" * 4)
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.detail == (
+        "8 of 12 calls got no definite answer while no fault was active;"
+        " most frequent reason: timeout"
+    )
+
+
+@pytest.mark.parametrize(
+    ("story", "is_valid"),
+    [
+        (".?" * 6, True),
+        (".ff" * 4, True),
+        (".??", True),
+        ("." * 10 + "[" + "?" * 40 + "]..", True),
+        ("." * 10 + "[]" + "?" * 25 + "..", True),
+        ("." * 10 + "[]" + "?" * 50, False),
+        ("..[]" + ".??" * 6, False),
+    ],
+)
+def test_faults_and_the_recovery_from_them_excuse_calls(story: str, *, is_valid: bool) -> None:
+    assert isinstance(of_run(story), Valid if is_valid else Inconclusive)
+
+
+def test_final_reads_do_not_outweigh_the_calls_before_them() -> None:
+    assert isinstance(of_run(".??" * 4 + "." * 20), Valid)
+    assert isinstance(of_run(".??" * 4 + "." * 20, last_reads_from_s=12), Inconclusive)

@@ -121,6 +121,40 @@ def test_a_message_is_lost_if_a_consumer_of_its_log_gets_nothing_at_the_end(
     assert is_lost or "left out: 1 message sent but unread" in verdict_remark(verdict)
 
 
+BLIND = "0: txn { write x 1 } [0, 1]\n1: txn { write x 2 } [2, 3]"
+CHAIN = "0: txn { write x 1 } [0, 1]\n1: txn { read x; write x 2 } -> 1 [2, 3]"
+LOST, APART = "lasting-loss", "lasting-divergence"
+
+
+@pytest.mark.parametrize(
+    ("writes", "finals", "level", "kind"),
+    [
+        (BLIND, "1 2", "read-committed", APART),
+        (BLIND, "1 1", "serializable", None),
+        (BLIND, "1 1", "strong-session-read-committed", None),
+        (BLIND, "1 1", "strong-read-committed", LOST),
+        (BLIND.replace("1:", "0:"), "1 1", "serializable", None),
+        (BLIND.replace("1:", "0:"), "1 1", "strong-session-read-committed", LOST),
+        (BLIND.replace(" [2, 3]", ": unknown [2, ?]"), "1 2", "read-committed", None),
+        (BLIND + "\n2: txn { write x 3 }: unknown [4, ?]", "3 1 2", "read-committed", APART),
+        (CHAIN, "1 1", "serializable", LOST),
+        (CHAIN, "2 2", "serializable", None),
+        (CHAIN.replace(" [0, 1]", ": unknown [0, ?]"), "1 1", "read-committed", LOST),
+        (CHAIN.replace(" -> 1 [2, 3]", ": unknown [2, ?]"), "1 1", "read-committed", None),
+    ],
+)
+def test_final_reads_of_a_register_agree_and_show_the_later_write(
+    writes: str, finals: str, level: str, kind: str | None
+) -> None:
+    reads = [f"{5 + at}: txn {{ read x }} -> {v} [8, 9]" for at, v in enumerate(finals.split())]
+    history = parse_history("\n".join((writes, *reads)))
+    assert isinstance(judged(history, "wr", level=level), Valid)
+    ended = History(history.ops, last_reads_from=history.ops[-1].invoked)
+    verdict = judged(ended, "wr", level=level)
+    assert isinstance(verdict, Invalid if kind else Valid)
+    assert isinstance(verdict, Valid) or verdict.anomalies[0].kind == kind
+
+
 def test_a_marked_final_read_shows_a_loss_at_a_level_without_real_time() -> None:
     history = parse_history(
         "0: txn { append x 1 } [0, 1]\n0: txn { append x 2 } [2, 3]\n"
