@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from dataclasses import replace
 from functools import partial
 from typing import Annotated, Final
 
@@ -88,7 +89,11 @@ def levels_that_object(plan: Plan) -> set[str]:
 def polled(plan: Plan) -> tuple[Simulated, list[NodePoll]]:
     """Simulate ``plan``, and return the run with the polls of its nodes."""
     polling = SimulatedPolling(random.Random(plan.options.seed))
-    return simulate(plan, observe=polling.begin), polling.polls
+    run = simulate(plan, observe=polling.begin)
+    traces = {node: list(trace) for node, trace in run.traces.items()}
+    run = replace(run, events=list(run.events), traces=traces)  # The nodes go on adding to these.
+    polling.await_rest()
+    return run, polling.polls
 
 
 def judge(run: Simulated, polls: list[NodePoll]) -> Verdict | None:

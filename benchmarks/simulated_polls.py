@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import structs
 
+from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
 from hearsay.histories.cluster.poll import (
     LogEntry,
     LogPoll,
@@ -41,6 +42,7 @@ class SimulatedPolling:
     def __init__(self, rng: random.Random) -> None:
         self.polls: list[NodePoll] = []
         self._rng = rng
+        self._doubts = Doubts()
         self._lives: dict[NodeId, list[Life]] = {}
         self._logs: dict[NodeId, list[LogEntry]] = {}
         self._entries: dict[int, tuple[Entry, LogEntry]] = {}
@@ -48,11 +50,20 @@ class SimulatedPolling:
         """The digests of entries (by their identity) and of states, to compute each only once."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
+
         def resume(follower: Iterator[int]) -> None:
             cluster.scheduler.at(cluster.scheduler.now + next(follower) * MS, resume, follower)
 
         for node in cluster.nodes:
             resume(self._follow(cluster, node))
+
+    def await_rest(self) -> None:
+        """Go on polling after the run while statuses look wrong, as a live run does."""
+        scheduler = self._cluster.scheduler
+        deadline = scheduler.now + RESTING_MAX_NS
+        while self._doubts and scheduler.now < deadline:
+            scheduler.run_for(max(INTERVALS_MS) * MS)
 
     def _follow(self, cluster: SimulatedCluster, name: NodeId) -> Iterator[int]:
         """Poll a node for ever; yield the milliseconds to wait before going on."""
@@ -79,6 +90,7 @@ class SimulatedPolling:
         if isinstance(early, Status):
             stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
             status = structs.replace(self._status(life.host.node), **stale)
+            self._doubts.note(name, status)
             poll = StatusPoll(node=name, life=len(lives), asked=asked, answered=now, status=status)
         else:
             head = early[: self._rng.randint(0, len(early))]

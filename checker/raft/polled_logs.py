@@ -1,11 +1,13 @@
 """Distil the polled logs of one node into facts: its entries, their order, and their commits.
 
 A reading of a log need not be atomic: it may join the head of one log to the tail of another, or
-end early.  So a single reading shows only that each of its entries exists.  All else is taken from
-its *firm* part, which was the same in all readings for some time::
+end early, and a stalled node shows it so for any time.  So a single reading shows only that each of
+its entries exists.  All else is taken from its *firm* part, which was the same in all readings
+while the log grew more than once, or while the node came to rest::
 
     1.0 s   commit index 4   1/1 2/1 3/1 4/1 5/1 6/1
     1.5 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2
+    2.0 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2 8/2
     firm:                        2/1 3/1 4/1               all three committed
 """
 
@@ -15,12 +17,12 @@ from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
-from hearsay.checker.raft.polled_life import HOLD_NS, PolledLife, Seen
-from hearsay.checker.raft.polled_statuses import leaderships
+from hearsay.checker.raft.polled_life import BRIEFLY_NS, HOLD_NS, PolledLife, Seen
+from hearsay.checker.raft.polled_statuses import claims
 from hearsay.checker.two_logs import two_logs
 from hearsay.histories.cluster.poll import LogEntry, LogPoll, Status, StatusPoll, between
 
@@ -34,18 +36,18 @@ class _Reading:
 
     Attributes:
         firm: The entries that did not change.
-        is_whole: Whether the log ended with them all the time.
-        since: When the earlier reading began.
+        is_whole: Whether the log ended with them all the time; it was then at rest.
         commit_index: The node's commit index before the earlier reading.
         status: Its status before this one.
+        is_current: True if the log is not an older one than that commit index refers to.
     """
 
     poll: LogPoll
     firm: Sequence[LogEntry]
     is_whole: bool
-    since: int
     commit_index: int | None
     status: Status
+    is_current: bool
 
 
 def holes_in(lives_by_node: Mapping[str, Sequence[PolledLife]]) -> set[Leap]:
@@ -81,6 +83,15 @@ def record_logs(lives: Sequence[PolledLife], holes: Container[Leap], ledger: Led
             recorder.record(reading)
 
 
+class _Read(NamedTuple):
+    """The poll at ``place`` in its life, the status before it, and how long the log had grown."""
+
+    place: int
+    poll: LogPoll
+    status: Status
+    grown_ns: int
+
+
 class _Replay:
     """Rebuilds the log of one node from its differences, and leaves out all before a hole."""
 
@@ -90,9 +101,9 @@ class _Replay:
         self._log: list[LogEntry] = []
 
     def readings(self, life: PolledLife) -> Iterator[_Reading]:
-        status = Status()
-        earlier: list[tuple[LogPoll, int, Status]] = []
-        for poll, watched_ns in zip(life.polls, life.watched_ns, strict=True):
+        status, first = Status(), 0
+        reads: list[_Read] = []
+        for place, poll in enumerate(life.polls):
             if isinstance(poll, StatusPoll):
                 status = poll.status
                 continue
@@ -100,23 +111,35 @@ class _Replay:
             start, stop = poll.kept
             self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
             self._holes += [leap for leap in _leaps(poll) if leap in self._all_holes]
-            while len(earlier) > 1 and watched_ns - earlier[1][1] >= HOLD_NS:
-                del earlier[0]
-            earlier.append((poll, watched_ns, status))
-            first, first_watched_ns, first_status = earlier[0]
-            firm: Sequence[LogEntry] = ()
-            if watched_ns - first_watched_ns >= HOLD_NS:
-                starts, stops = zip(*(each.kept for each, _, _ in earlier[1:]), strict=True)
-                start = max((*starts, *(after for _, after in self._holes)))
-                firm = between(self._log, start, min(stops))
-            yield _Reading(
-                poll=poll,
-                firm=firm,
-                is_whole=bool(firm) and all(_end(e) == firm[-1].index + 1 for e, _, _ in earlier),
-                since=first.asked,
-                commit_index=first_status.commit_index,
-                status=status,
-            )
+            grown_ns = reads[-1].grown_ns if reads else 0
+            if reads and _end(poll) > _end(reads[-1].poll):
+                since_ns = life.watched_ns[place] - life.watched_ns[reads[-1].place]
+                grown_ns += min(since_ns, BRIEFLY_NS)
+            reads.append(_Read(place, poll, status, grown_ns))
+            while first + 1 < len(reads) and grown_ns - reads[first + 1].grown_ns >= HOLD_NS:
+                first += 1
+            is_firm = bool(poll.added) and grown_ns - reads[first].grown_ns >= HOLD_NS
+            yield self._reading(reads[first if is_firm else -1 :], rests=False)
+        if resting := [k for k, read in enumerate(reads) if life.rests_from(read.place)]:
+            yield self._reading(reads[resting[-1] :], rests=True)
+
+    def _reading(self, reads: Sequence[_Read], *, rests: bool) -> _Reading:
+        """Return the last of ``reads``, with what was the same in all of them."""
+        first, last = reads[0], reads[-1]
+        firm: Sequence[LogEntry] = ()
+        if len(reads) > 1:
+            starts, stops = zip(*(each.poll.kept for each in reads[1:]), strict=True)
+            start = max((*starts, *(after for _, after in self._holes)))
+            firm = between(self._log, start, min(stops))
+        return _Reading(
+            poll=last.poll,
+            firm=firm,
+            is_whole=bool(firm) and all(_end(each.poll) == firm[-1].index + 1 for each in reads),
+            commit_index=first.status.commit_index,
+            status=last.status,
+            # Until it has an entry of the node's term, a log may be about to be overwritten.
+            is_current=rests or all(e.term >= (last.status.term or 0) for e in self._log[-1:]),
+        )
 
 
 class _Recorder:
@@ -124,7 +147,8 @@ class _Recorder:
 
     def __init__(self, life: PolledLife, ledger: Ledger) -> None:
         self._ledger = ledger
-        self._led = leaderships(life)
+        self._leads = next((claim.term for claim in claims(life) if claim.streak.rests), None)
+        """The term that the node leads at rest."""
         self._ordered = self._committed = 0
         """The indexes from which on the order of entries, and their commits, are still news."""
         self._kept: tuple[Sequence[LogEntry], Seen] | None = None
@@ -147,23 +171,24 @@ class _Recorder:
         self._ordered = firm[-1].index + 1
         self._check_kept(reading, seen)
         self._record_commits(reading)
-        for term, led in self._led.items() if reading.is_whole else ():
-            if led.polls[0].asked < reading.since and poll.asked < led.polls[-1].asked:
-                ended = _seen(poll, f"led term {term}, and its log ended with", firm)
-                self._ledger.record_leader_log(term, _entry(firm[-1], ended), ended)
-                del self._led[term]
-                break
+        if reading.is_whole and (term := self._leads) is not None:
+            ended = _seen(poll, f"led term {term}, and its log ended with", firm)
+            self._ledger.record_leader_log(term, _entry(firm[-1], ended), ended)
 
     def _record_commits(self, reading: _Reading) -> None:
         firm, commit_index = reading.firm, reading.commit_index
         # A commit index beyond the log is that of a snapshot, which may be about to replace it.
-        if commit_index is None or commit_index >= _end(reading.poll):
+        if commit_index is None or commit_index >= _end(reading.poll) or not reading.is_current:
             return
         if not (committed := between(firm, 0, commit_index + 1)):
             return
         seen = _seen(reading.poll, f"had commit index {commit_index}, and", committed)
         term = reading.status.term
-        by_term = None if term is None else max(term, committed[-1].term)
+        by_term = (
+            None
+            if term is None
+            else max(term, firm[-1].term, *(e.term for e in reading.poll.added[-1:]))
+        )
         for entry in between(committed, self._committed, commit_index + 1):
             self._ledger.record_commit(_entry(entry, seen), by_term)
         self._committed = max(self._committed, committed[-1].index + 1)

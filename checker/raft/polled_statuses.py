@@ -1,64 +1,156 @@
-"""Distil the polled statuses of one node into facts: the terms that it led, and its states."""
+"""Distil polled statuses into facts: the terms that nodes led, and their states."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import combinations, takewhile
 
 from hearsay.checker.raft.findings import Invariant, Violations
-from hearsay.checker.raft.polled_life import BRIEFLY_NS, HOLD_NS, LONG_NS, PolledLife, Seen, Streak
+from hearsay.checker.raft.ledger import Ledger
+from hearsay.checker.raft.polled_life import (
+    BRIEFLY_NS,
+    HOLD_NS,
+    LONG_NS,
+    POLLS_MIN,
+    PolledLife,
+    Seen,
+    Streak,
+    progress,
+)
 from hearsay.histories.cluster.poll import LEADER, Status
 
 
-def leaderships(life: PolledLife) -> dict[int, Streak]:
-    """Return the terms that a node certainly led in this life, each with the polls that show it.
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """A ``streak`` in which a node said that it led ``term``; it led that term or a later one.
 
-    Role and term may lag behind each other.  etcd, for one, reports the term of the entry that it
-    applied last: a new leader shows the old term until it commits something, or steps down.  So a
-    claim must hold for long if the node made it for another term right before or after, or if it
-    was a follower in that term and has made no progress since.
+    Attributes:
+        is_certain: True if it was that very term.
+        next_term: The term that the node showed next in the same life, if any.
+    """
+
+    term: int
+    streak: Streak
+    is_certain: bool
+    next_term: int | None
+
+
+def claims(life: PolledLife) -> Iterator[Claim]:
+    """Yield the claims of one life, without those that a lagging role explains.
+
+    A deposed leader may show the new term before it shows its new role.  And a new leader may show
+    an old term: etcd, for one, reports the term of the entry that it applied last.
     """
     streaks = list(life.streaks(lambda status: (status.term, status.role)))
-    led: dict[int, Streak] = {}
-    followed = set()
+    leads = [False, *(each.status.role == LEADER for each in streaks), False]
     for k, streak in enumerate(streaks):
-        term, role = streak.status.term, streak.status.role
-        if term is None or role is None:
-            continue
-        if role == LEADER:
-            around = streaks[max(k - 1, 0) : k + 2]
-            is_doubtful = sum(each.status.role == LEADER for each in around) > 1 or (
-                term in followed and _stands_still(streak)
-            )
-            if streak.held(LONG_NS if is_doubtful else HOLD_NS):
-                led.setdefault(term, streak)
-        elif "candidate" not in role:
-            followed.add(term)
-    return led
-
-
-def states(life: PolledLife, *, is_last: bool) -> Iterator[tuple[int, int | str, Seen]]:
-    """Yield applied indexes, each with the digest that a node's state certainly had there.
-
-    A node that showed two states at one index was applying an entry, and neither counts.  But at
-    the end of its last life it is at rest.  An oplog applies entries before they are committed, and
-    may take them back, so a state beyond the commit index does not count either.  Nor does one at
-    index 0, where a node may be loading its snapshot.
-    """
-    streaks = list(life.streaks(lambda status: (status.applied_index, status.digest)))
-    held = Counter(each.status.applied_index for each in streaks if each.held(BRIEFLY_NS))
-    for streak in streaks:
-        status = streak.status
-        index, digest, commit_index = status.applied_index, status.digest, status.commit_index
-        if not index or digest is None or (commit_index is not None and commit_index < index):
-            continue
-        if (held[index] == 1 and streak.held(BRIEFLY_NS)) or (
-            is_last and streak is streaks[-1] and streak.held(0)
+        led_before, leads_now, leads_next = leads[k : k + 3]
+        term = streak.status.term
+        if (
+            term is not None
+            and leads_now
+            and streak.held(HOLD_NS)
+            and (streak.rests or not led_before)
         ):
-            assert not isinstance(digest, bytes), "a stored digest is a number or a text"
-            yield index, digest, streak.seen(f"digest {digest} at applied index {index}")
+            later = (each.status.term for each in streaks[k:] if each.status.term != term)
+            yield Claim(term, streak, streak.is_certain() and not leads_next, next(later, None))
+
+
+def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:
+    """Enter in ``ledger`` who led which terms, as far as no lagging term explains their claims."""
+    made = [claim for life in lives for claim in claims(life)]
+    if made:
+        ledger.findings.checked.add(Invariant.ELECTION_SAFETY)
+    leaders: dict[int, str] = {}
+    for term in sorted({claim.term for claim in made}, reverse=True):
+        rivals = sorted((each for each in made if each.term == term), key=_since)
+        certain = [each for each in rivals if each.is_certain or _has_no_other_term(each, leaders)]
+        if not certain:
+            continue
+        leaders[term] = certain[0].streak.polls[0].node
+        # A node cannot have led a later term before this one had its leader.
+        earlier = (each for each in rivals if _since(each) + HOLD_NS <= _since(certain[0]))
+        for claim in (*earlier, *certain):
+            ledger.record_leader(term, claim.streak.seen(f"led term {term}"))
+
+
+def _since(claim: Claim) -> int:
+    return claim.streak.polls[0].asked
+
+
+def _has_no_other_term(claim: Claim, leaders: dict[int, str]) -> bool:
+    """Return whether other nodes led all the later terms that ``claim`` might stand for."""
+    node, last = claim.streak.polls[0].node, claim.next_term or 0
+    terms = range(claim.term + 1, last + 1)
+    return bool(terms) and all(leaders.get(term, node) != node for term in terms)
+
+
+def record_states(last_lives: Sequence[PolledLife], ledger: Ledger) -> None:
+    """Enter in ``ledger`` the states of nodes that still differ at the end of the run."""
+    states = [shown for life in last_lives if (shown := _states(life))]
+    if states:
+        ledger.findings.checked.add(Invariant.DETERMINISM)
+    healed = max((life.healed for life in last_lives), default=0)
+    for one, other in combinations(states, 2):
+        if (index := _lasting_difference(one, other, healed)) is not None:
+            for streak in (one[index][-1], other[index][-1]):
+                digest = streak.status.digest
+                assert isinstance(digest, int | str), "a stored digest is a number or a text"
+                seen = streak.seen(f"digest {digest} at applied index {index}")
+                ledger.record_state(index, digest, seen)
+
+
+def _states(life: PolledLife) -> dict[int, list[Streak]]:
+    """Return the streaks with a digest, by their applied index.
+
+    An oplog applies entries before they are committed, and may take them back, so a state beyond
+    the commit index does not count.  Nor does one at index 0, where a node may load a snapshot.
+    """
+    states: dict[int, list[Streak]] = {}
+    for streak in life.streaks(lambda status: (status.applied_index, status.digest)):
+        index, commit_index = streak.status.applied_index, streak.status.commit_index
+        if (
+            index
+            and streak.status.digest is not None
+            and (commit_index is None or index <= commit_index)
+        ):
+            states.setdefault(index, []).append(streak)
+    return states
+
+
+def _lasting_difference(
+    one: dict[int, list[Streak]], other: dict[int, list[Streak]], healed: int
+) -> int | None:
+    """Return an index at which two nodes differ, if neither a lag nor a stall explains that.
+
+    They either rest in different states, or work through several indexes until the end and never
+    agree.  In that case a digest must be seen at one index only: else it may lag, or be ahead.
+    """
+    places: dict[object, set[int]] = {}
+    for index, streaks in (*one.items(), *other.items()):
+        for streak in streaks:
+            places.setdefault(streak.status.digest, set()).add(index)
+
+    def differ(index: int) -> bool:
+        digests = {streak.status.digest for streak in one[index]}
+        return digests.isdisjoint(streak.status.digest for streak in other[index])
+
+    def is_steady(streak: Streak) -> bool:
+        is_unique = len(places[streak.status.digest]) == 1
+        return is_unique and streak.held(BRIEFLY_NS) and streak.polls[0].asked >= healed
+
+    common = sorted(one.keys() & other.keys(), reverse=True)
+    for index in common:
+        this, that = one[index][-1], other[index][-1]
+        if this.rests and that.rests:
+            return None if this.status.digest == that.status.digest else index
+    apart = [i for i in takewhile(differ, common) if all(map(is_steady, (*one[i], *other[i])))]
+    if len(apart) >= POLLS_MIN:
+        last, first = (one[index][0].polls[0].asked for index in (apart[0], apart[-1]))
+        return apart[-1] if last - first >= LONG_NS else None
+    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +170,9 @@ def check_terms(lives: Sequence[PolledLife], forgot: Sequence[int], findings: Vi
     """
     promise: _Promise | None = None
     for life in lives:
-        led = leaderships(life)
+        made = list(claims(life))
+        led = {claim.term: claim.streak for claim in made}
+        certain = {claim.term: claim.streak for claim in made if claim.is_certain}
         for streak in life.streaks(lambda status: status.term):
             if (term := streak.status.term) is None:
                 continue
@@ -90,7 +184,7 @@ def check_terms(lives: Sequence[PolledLife], forgot: Sequence[int], findings: Vi
                 if term in led or _commits(streak):
                     findings.checked.add(Invariant.TERMS)
                     promise = _Promise(term, term in led, led.get(term, streak))
-            elif relapse := _relapse(life, led, streak, promise):
+            elif relapse := _relapse(life, certain, streak, promise):
                 did = "led" if promise.led else "committed entries in"
                 findings.report(
                     Invariant.TERMS,
@@ -109,6 +203,7 @@ def _relapse(
 
     A node that reads its disk shows term 0 or old terms, too.  But it does not lead them, it does
     not stay in them once it has caught up, and it does not go on to win its old term a second time.
+    ``led`` has the terms that it certainly led in this life.
     """
     term, promised = lower.status.term, promise.streak
     if term in led and lower.polls[0].asked <= led[term].polls[0].asked:
@@ -124,30 +219,15 @@ def _relapse(
     has_caught_up = partial(_has_caught_up, term, promised.status)
     for streak in life.streaks(has_caught_up):
         first = streak.polls[0]
-        if has_caught_up(first.status) and first in lower.polls and streak.held(LONG_NS):
+        if has_caught_up(first.status) and first in lower.polls and streak.is_certain():
             return streak.seen(f"stayed in term {term}")
     return None
 
 
 def _has_caught_up(term: int | None, before: Status, status: Status) -> bool:
-    now, then = _progress(status), _progress(before)
+    now, then = progress(status), progress(before)
     return status.term == term and (bool(term) if now is None or then is None else now >= then)
 
 
 def _commits(streak: Streak) -> bool:
-    """Return whether the commit index rose between two polls that the term surely encloses."""
-    inner = [poll.status.commit_index for poll in streak.polls[1:-1]]
-    known = [index for index in inner if index is not None]
-    return streak.held(HOLD_NS) and bool(known) and known[0] < known[-1]
-
-
-def _stands_still(streak: Streak) -> bool:
-    """Return whether the node reports its progress, and made none in the later polls."""
-    half_way = _progress(streak.polls[len(streak.polls) // 2].status)
-    return half_way is not None and half_way == _progress(streak.status)
-
-
-def _progress(status: Status) -> int | None:
-    """Return the index up to which the node has committed and applied, as far as it tells."""
-    indexes = (status.commit_index, status.applied_index)
-    return min((index for index in indexes if index is not None), default=None)
+    return streak.status.commit_index is not None and streak.worked(HOLD_NS)

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polled_life import lives_of
 from hearsay.checker.raft.polled_logs import holes_in, record_logs
-from hearsay.checker.raft.polled_statuses import check_terms, leaderships, states
+from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, record_states
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
-from hearsay.histories.cluster.poll import NodePoll
+from hearsay.histories.cluster.poll import LEADER, NodePoll, Status
+from hearsay.histories.op import FOREVER, SECOND
+
+RESTING_MAX_NS: Final = 10 * SECOND
+"""Nodes are polled for at most this long after a run, while there are ``Doubts``."""
 
 
 def record_polls(
@@ -21,22 +26,54 @@ def record_polls(
 
     Args:
         polls: Statuses and logs, those of each node in the order in which it was asked.
-        events: The run's journal, for the faults that make nodes forget.
+        events: The run's journal, for its faults.
     """
-    lives_by_node = lives_of(polls)
+    lives_by_node = lives_of(polls, _healed(events))
     holes = holes_in(lives_by_node)
     everything = [life for lives in lives_by_node.values() for life in lives]
-    led = [pair for life in everything for pair in leaderships(life).items()]
-    for term, streak in sorted(led, key=lambda pair: pair[1].polls[0].asked):
-        ledger.record_leader(term, streak.seen(f"led term {term}"))
+    record_leaders(everything, ledger)
+    record_states([lives[-1] for lives in lives_by_node.values()], ledger)
     for node, lives in lives_by_node.items():
         check_terms(lives, _times_of_forgetting(node, events), ledger.findings)
-        for life in lives:
-            for state in states(life, is_last=life is lives[-1]):
-                ledger.record_state(*state)
         record_logs(lives, holes, ledger)
     ledger.finish()
     return Observations(used=sum(len(life.polls) for life in everything), what="polls")
+
+
+class Doubts:
+    """Is true while the latest statuses look like a violation, which may be a stall or last."""
+
+    def __init__(self) -> None:
+        self._latest: dict[str, Status] = {}
+        self._terms: dict[str, int] = {}
+        self._leaders: dict[int | None, set[str]] = {}
+        self._digests: dict[int, dict[str, object]] = {}
+        self._differ: dict[frozenset[str], bool] = {}
+
+    def note(self, node: str, status: Status) -> None:
+        self._latest[node] = status
+        if status.term is not None and status.role == LEADER:
+            self._leaders.setdefault(status.term, set()).add(node)
+        if status.term is not None and "candidate" not in (status.role or ""):
+            self._terms[node] = max(status.term, self._terms.get(node, 0))
+        if status.applied_index and status.digest is not None:
+            digests = self._digests.setdefault(status.applied_index, {})
+            digests[node] = status.digest
+            for other, digest in digests.items():
+                self._differ[frozenset((node, other))] = digest != status.digest
+
+    def __bool__(self) -> bool:
+        return any(self._differ.values()) or any(
+            (status.role == LEADER and len(self._leaders.get(status.term, ())) > 1)
+            or (status.term is not None and status.term < self._terms.get(node, 0))
+            for node, status in self._latest.items()
+        )
+
+
+def _healed(events: Sequence[Event]) -> int:
+    """Return when the last fault ended: 0 if there was none, ``FOREVER`` if one never did."""
+    ends = {event.fault: event.time for event in events if isinstance(event, FaultEnded)}
+    return max((ends.get(e.fault, FOREVER) for e in events if isinstance(e, FaultBegan)), default=0)
 
 
 def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:

@@ -129,7 +129,7 @@ async def run_live(
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
                 _report_to(live, running, schedule)
                 problem = await _interruptible(live)
-                await running.polling.catch_up()
+                await running.polling.finish(may_wait=problem is None)
                 complaints = running.polling.complaints()
                 journal.write(*(Note(time=clock.now(), text=each) for each in complaints))
         running.guarded.check()

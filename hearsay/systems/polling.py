@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias, TypeVar
 
+from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
 from hearsay.histories.cluster.poll import (
     LEADER,
     UNANSWERED,
@@ -28,7 +29,7 @@ from hearsay.systems.guarded import QUESTION_MAX_S, GuardedSystem
 from hearsay.systems.interface.system import overrides
 from hearsay.systems.member import Member
 from hearsay.systems.poll_answers import WrongAnswer, log_of, status_of
-from hearsay.wall_clock import pause
+from hearsay.wall_clock import loop_deadline, pause
 
 Answer = TypeVar("Answer")
 _Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]
@@ -91,6 +92,7 @@ class Polling:
         self._suspended: dict[str, _Statuses] = {}
         """The generators of ``status`` that wait at their ``yield``, by node."""
         self._closing: set[asyncio.Task[None]] = set()
+        self._doubts = Doubts()
         self._silence = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
@@ -148,6 +150,13 @@ class Polling:
                 for over in rounds:
                     await over.wait()
 
+    async def finish(self, *, may_wait: bool) -> None:
+        """Ask every node after a run, and go on while statuses look wrong: a stall would end."""
+        await self.catch_up()
+        over = loop_deadline(RESTING_MAX_NS / SECOND)
+        while may_wait and self._doubts and not over():
+            await pause(INTERVAL_NS / SECOND)
+
     def complaints(self) -> Iterator[str]:
         """Say which methods never answered, or are no longer called because they hang."""
         for name in self._methods:
@@ -192,6 +201,7 @@ class Polling:
         life.status = status = await self._ask("status", life.member, status_of)
         if status is not None:
             now = self._now()
+            self._doubts.note(node, status)
             self.on_poll(
                 StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)
             )

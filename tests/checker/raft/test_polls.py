@@ -15,9 +15,9 @@ from msgspec import structs
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_invariants
-from hearsay.checker.raft.polls import record_polls
+from hearsay.checker.raft.polls import Doubts, record_polls
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
-from hearsay.histories.cluster.event import Event, FaultBegan
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.poll import (
     LogEntry,
     LogPoll,
@@ -29,7 +29,7 @@ from hearsay.histories.cluster.poll import (
 from hearsay.histories.op import SECOND, Nanos
 
 HELD, LONG = 8, 40
-"""Numbers of polls, at ten a second."""
+"""Numbers of polls, at ten a second. A node whose last ``LONG`` polls agree is at rest."""
 
 
 class Polls:
@@ -79,9 +79,31 @@ class Polls:
             )
         self.now = now
 
-    def commit(self, node: str, term: int, indexes: Iterable[int]) -> Polls:
+    def commit(self, node: str, term: int, indexes: Iterable[int], role: str = "follower") -> Polls:
         for index in indexes:
-            self.show(node, "follower", term, commit=index, times=1)
+            self.show(node, role, term, commit=index, times=1)
+        return self
+
+    def rest(self, *nodes: str) -> Polls:
+        """Repeat the last answers of ``nodes`` for long."""
+        for node in nodes:
+            last = [p for p in self.polls if p.node == node and isinstance(p, StatusPoll)][-1]
+            for _ in range(LONG):
+                self.answer(node, last.status, self._logs.get(node))
+        return self
+
+    def grow(self, node: str, term: int | None, commit: int, log: str, *entries: str) -> Polls:
+        """Poll a follower whose ``log`` gets one of ``entries`` after the other."""
+        for count in range(len(entries) + 1):
+            grown = " ".join((log, *entries[:count]))
+            self.show(node, "follower", term, commit=commit, log=grown, times=2)
+            self.now = Nanos(self.now + SECOND // 10)
+        return self
+
+    def apply(self, node: str, digests: str, times: int = HELD) -> Polls:
+        """Poll a node that has the first of ``digests`` at index 1, the next at index 2 ..."""
+        for index, digest in enumerate(digests, 1):
+            self.show(node, applied=index, digest=digest, times=times)
         return self
 
     def restart(self, node: str, kind: str = "kill") -> Polls:
@@ -89,6 +111,7 @@ class Polls:
         self.events.append(
             FaultBegan(time=self.now, fault=fault, kind=kind, nodes=(node,), detail="")
         )
+        self.events.append(FaultEnded(time=self.now, fault=fault, evidence=""))
         self._lives[node] += 1
         return self
 
@@ -116,16 +139,29 @@ def committed(log: str = "1/1 2/1 3/1", followers: Iterable[str] = ()) -> Polls:
     polls = led(1, log, last)
     for node in followers:
         polls.show(node, "follower", 1, log=log, commit=last)
-    return polls
+    return polls.rest("n0", *followers)
+
+
+def working() -> Polls:
+    """Return polls in which n0 has committed three entries, and has gone on appending."""
+    return Polls().grow("n0", 1, 3, "1/1 2/1 3/1", "4/1", "5/1")
 
 
 agreed = partial(committed, followers=("n1", "n2"))
 
 
 BROKEN = {
-    "two leaders": (led(1).show("n1", "leader", 1), {Invariant.ELECTION_SAFETY}),
+    "two leaders": (led(1).show("n1", "leader", 1, times=LONG), {Invariant.ELECTION_SAFETY}),
+    "a second leader that commits for long": (
+        led(1).commit("n1", 1, range(LONG), "leader").show("n1", "follower", 3),
+        {Invariant.ELECTION_SAFETY},
+    ),
+    "two leaders, and the next term is another's": (
+        led(1).show("n1", "leader", 1).show("n1", "follower", 2).show("n2", "leader", 2).rest("n2"),
+        {Invariant.ELECTION_SAFETY},
+    ),
     "a follower seizes its term": (
-        led(1).show("n1", "follower", 1).show("n1", "leader", 1),
+        led(1).show("n1", "follower", 1).show("n1", "leader", 1).rest("n1"),
         {Invariant.ELECTION_SAFETY},
     ),
     "an idle follower seizes its term for long": (
@@ -133,11 +169,11 @@ BROKEN = {
         {Invariant.ELECTION_SAFETY},
     ),
     "a leader leads an older term": (
-        led(5).restart("n0").show("n0", "leader", 1),
+        led(5).restart("n0").show("n0", "leader", 1).rest("n0"),
         {Invariant.TERMS},
     ),
     "a leader forgets its term and wins it again": (
-        led(1).restart("n0").show("n0", "follower", 0, times=4).show("n0", "leader", 1),
+        led(1).restart("n0").show("n0", "follower", 0, times=4).show("n0", "leader", 1).rest("n0"),
         {Invariant.TERMS},
     ),
     "a follower stays behind a term in which it committed": (
@@ -148,18 +184,18 @@ BROKEN = {
         {Invariant.TERMS},
     ),
     "another node's wiped disk is no excuse": (
-        led(5).restart("n1", "lose-disk").restart("n0").show("n0", "leader", 1),
+        led(5).restart("n1", "lose-disk").restart("n0").show("n0", "leader", 1).rest("n0"),
         {Invariant.TERMS},
     ),
     "different states": (
-        Polls().show("n0", applied=7, digest="a").show("n1", applied=7, digest="b"),
-        {Invariant.DETERMINISM},
-    ),
-    "another state after a restart": (
         Polls()
         .show("n0", applied=7, digest="a")
-        .restart("n0")
-        .show("n0", applied=7, digest="b", times=3),
+        .show("n1", applied=7, digest="b")
+        .rest("n0", "n1"),
+        {Invariant.DETERMINISM},
+    ),
+    "states that differ from some index on": (
+        Polls().apply("n0", "abcdefg").apply("n1", "abCDEFG"),
         {Invariant.DETERMINISM},
     ),
     "different entries, each seen once": (
@@ -167,23 +203,25 @@ BROKEN = {
         {Invariant.LOG_MATCHING},
     ),
     "different entries before the same": (
-        Polls().show("n0", log="5/1 6/1 7/3").show("n1", log="5/1 6/2 7/3"),
+        Polls().show("n0", log="5/1 6/1 7/3").show("n1", log="5/1 6/2 7/3").rest("n0", "n1"),
         {Invariant.LOG_MATCHING},
     ),
     "different commits": (
-        committed("1/1 2/1").show("n1", log="1/1 2/2", commit=2),
+        committed("1/1 2/1").show("n1", log="1/1 2/2", commit=2).rest("n1"),
         {Invariant.COMMITTED_AGREE, Invariant.LEADER_COMPLETENESS},
     ),
     "a committed entry is replaced": (
-        Polls().show("n0", log="1/1 2/1", commit=2).show("n0", log="1/1 2/2", commit=1),
+        Polls()
+        .grow("n0", None, 2, "1/1 2/1", "3/1", "4/1")
+        .grow("n0", None, 1, "1/1 2/2", "3/2", "4/2", "5/2"),
         {Invariant.COMMITTED_KEPT},
     ),
     "a committed entry is lost": (
-        committed().show("n0", log="1/1 2/1", commit=3),
+        working().show("n0", log="1/1 2/1", commit=3).rest("n0"),
         {Invariant.COMMITTED_KEPT},
     ),
     "a leader's log is too short": (
-        committed().show("n1", "leader", 2, log="1/1 2/1"),
+        committed().show("n1", "leader", 2, log="1/1 2/1").rest("n1"),
         {Invariant.LEADER_COMPLETENESS},
     ),
     "a follower shows what an unseen leader lacked": (
@@ -194,13 +232,63 @@ BROKEN = {
         agreed("10/1 20/1 30/1")
         .restart("n1")
         .restart("n2")
+        .rest("n0")
         .show("n1", "leader", 2, log="10/1 20/1 45/2")
-        .show("n2", "follower", 2, log="10/1 20/1 45/2"),
+        .show("n2", "follower", 2, log="10/1 20/1 45/2")
+        .rest("n1", "n2"),
         {Invariant.LEADER_COMPLETENESS},
     ),
 }
 
 LAWFUL = {
+    "a stalled leader with an old term": led(1)
+    .show("n1", "follower", 1)
+    .show("n1", "leader", 1, times=LONG)
+    .show("n1", "follower", 1)
+    .show("n1", "follower", 3)
+    .show("n2", "leader", 3, times=LONG),
+    "a stalled leader with an old term that is killed": led(1)
+    .show("n1", "leader", 1, times=LONG)
+    .restart("n1")
+    .show("n1", "follower", 2),
+    "a leader that applies a backlog of the old term": Polls()
+    .commit("n0", 1, range(LONG), "leader")
+    .commit("n1", 1, range(LONG), "leader")
+    .show("n1", "leader", 2),
+    "a deposed leader that is stalled": led(1)
+    .show("n0", "leader", 2, times=LONG)
+    .show("n0", "follower", 2)
+    .show("n1", "leader", 2, times=LONG),
+    "a restarted leader with an old term": led(5)
+    .restart("n0")
+    .show("n0", "leader", 2, times=LONG)
+    .show("n0", "leader", 6),
+    "a term that is loaded late": led(5, commit=9)
+    .restart("n0")
+    .show("n0", "follower", 0, commit=9, times=LONG)
+    .show("n0", "follower", 5, commit=9),
+    "a stall before the index is raised": Polls()
+    .apply("n0", "abc", LONG)
+    .show("n1", applied=1, digest="c", times=LONG)
+    .show("n1", applied=3, digest="c", times=LONG),
+    "a stall until the end": Polls().apply("n0", "abc", LONG).apply("n1", "a?", LONG),
+    "one half-applied state after the other": Polls()
+    .apply("n0", "abcdef", LONG)
+    .apply("n1", "ABCDEf", LONG),
+    "a digest that always lags": Polls().apply("n0", "bcdefgh").apply("n1", "abcdefg"),
+    "a stall before a truncation": committed()
+    .show("n1", log="1/1 2/0", commit=2, times=LONG)
+    .show("n1", log="1/1 2/1", commit=2),
+    "old entries that are still being written": committed("1/1 2/2 3/2")
+    .grow("n1", 2, 2, "1/1 2/1", "3/1", "4/1", "5/1")
+    .show("n1", "follower", 2, log="1/1 2/2 3/2", commit=3),
+    "a leader whose log is shown late": committed()
+    .show("n1", "leader", 2, log="1/1 2/1", times=LONG)
+    .show("n1", "leader", 2, log="1/1 2/1 3/1 4/2"),
+    "a stall in the middle of an overwrite": Polls()
+    .show("n0", log="1/1 2/2 3/2", times=LONG)
+    .show("n1", log="1/1 2/1 3/2", times=LONG)
+    .show("n1", log="1/1 2/2 3/2"),
     "a second leader for two polls": led(1).show("n1", "leader", 1, times=2),
     "a new leader that is stuck with the old term": led(1)
     .show("n1", "follower", 1, commit=4)
@@ -209,11 +297,12 @@ LAWFUL = {
     "an old leader that shows its role late": led(1)
     .show("n0", "leader", 2)
     .show("n1", "leader", 2),
-    "a leader that resumes its term": led(3).restart("n0").show("n0", "leader", 3),
+    "a leader that resumes its term": led(3).restart("n0").show("n0", "leader", 3).rest("n0"),
     "a leader that recovers and resumes its term": led(3)
     .restart("n0")
     .show("n0", "recovering", 0)
-    .show("n0", "leader", 3),
+    .show("n0", "leader", 3)
+    .rest("n0"),
     "a term on trial": led(1, commit=4)
     .show("n0", "candidate", 2, commit=4, times=LONG)
     .show("n0", "follower", 1, commit=4, times=LONG),
@@ -237,34 +326,46 @@ LAWFUL = {
     .show("n0", applied=8, digest="b"),
     "a snapshot that is being loaded": led(1)
     .show("n0", applied=0, digest="empty")
-    .show("n1", applied=0, digest="half"),
+    .show("n1", applied=0, digest="half")
+    .rest("n0", "n1"),
     "a state that will be rolled back": Polls()
     .show("n0", commit=7, applied=7, digest="a")
-    .show("n1", commit=6, applied=7, digest="b"),
+    .show("n1", commit=6, applied=7, digest="b")
+    .rest("n0", "n1"),
     "a torn reading": Polls()
     .show("n0", log="1/1 2/2 3/2")
     .show("n1", log="1/1 2/1 3/2", times=1)
     .show("n1", log="1/1 2/2 3/2"),
-    "a reading that ends early": committed().show("n0", log="1/1", commit=3, times=2),
+    "a reading that ends early": working()
+    .show("n0", log="1/1", commit=3, times=LONG)
+    .show("n0", log="1/1 2/1 3/1", commit=3),
     "a commit index ahead of a truncation": committed()
     .show("n1", log="1/1 2/0", commit=1)
     .show("n1", log="1/1 2/0", commit=2, times=2)
     .show("n1", log="1/1 2/1", commit=2),
-    "a commit index ahead of a snapshot": committed().show("n1", log="1/1 2/0", commit=3),
+    "a commit index ahead of a snapshot": committed().show(
+        "n1", log="1/1 2/0", commit=3, times=LONG
+    ),
     "stale entries before a snapshot": agreed("1/1 2/1 3/1 4/1")
     .restart("n1")
-    .show("n1", "follower", 1, log="1/1 2/0 4/1", commit=4),
-    "commits that do not survive a restart": committed()
+    .show("n1", "follower", 1, log="1/1 2/0 4/1", commit=4)
+    .rest("n0", "n1"),
+    "commits that do not survive a restart": working()
     .restart("n0")
-    .show("n0", "follower", 1, log="1/1", commit=0),
-    "a node that starts over": committed().show("n0", "follower", 1, log="1/1", commit=0),
-    "compaction": committed().show("n0", log="3/1", commit=3).show("n0", log="", commit=3),
-    "a leader with a snapshot": committed().show("n1", "leader", 2, log="9/2"),
-    "an old leader without later commits": led(3, "1/1 2/3", 2).show("n1", "leader", 2, log="1/1"),
-    "an old entry that is committed late": led(4, "1/1 2/2 3/4", 3).show(
-        "n1", "leader", 3, log="1/1 2/3"
-    ),
-    "a hole in an oplog": agreed("10/1 20/1 30/1").show("n1", log="10/1 30/1", commit=10),
+    .show("n0", "follower", 1, log="1/1", commit=0, times=LONG),
+    "a node that starts over": working().show("n0", "follower", 1, log="1/1", commit=0, times=LONG),
+    "compaction": working().show("n0", log="3/1", commit=3, times=LONG),
+    "compaction of the whole log": working().show("n0", log="", commit=3, times=LONG),
+    "a leader with a snapshot": committed().show("n1", "leader", 2, log="9/2").rest("n1"),
+    "an old leader without later commits": led(3, "1/1 2/3", 2)
+    .show("n1", "leader", 2, log="1/1")
+    .rest("n0", "n1"),
+    "an old entry that is committed late": led(4, "1/1 2/2 3/4", 3)
+    .show("n1", "leader", 3, log="1/1 2/3")
+    .rest("n0", "n1"),
+    "a hole in an oplog": agreed("10/1 20/1 30/1")
+    .show("n1", log="10/1 30/1", commit=10)
+    .rest("n1"),
 }
 
 
@@ -277,6 +378,27 @@ def test_polls_show_a_violation(name: str) -> None:
 @pytest.mark.parametrize("name", LAWFUL)
 def test_lawful_polls_are_valid(name: str) -> None:
     assert isinstance(verdict := LAWFUL[name].verdict(), Valid), verdict
+
+
+@pytest.mark.parametrize(
+    "name", ["two leaders", "different states", "a leader leads an older term"]
+)
+def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(name: str) -> None:
+    doubts = Doubts()
+    for poll in BROKEN[name][0].polls:
+        assert isinstance(poll, StatusPoll)
+        doubts.note(poll.node, poll.status)
+    assert doubts
+    for node in ("n0", "n1"):
+        doubts.note(node, Status(term=9, role="follower", applied_index=8, digest="c"))
+    assert not doubts
+
+
+def test_no_node_rests_while_a_fault_is_active() -> None:
+    polls = Polls().apply("n0", "a", LONG).apply("n1", "b", LONG)
+    assert polls.broken()
+    polls.events.append(FaultBegan(time=Nanos(0), fault=0, kind="slow-disk", nodes=(), detail=""))
+    assert not polls.broken()
 
 
 @pytest.mark.parametrize(
@@ -302,9 +424,9 @@ def test_the_rule_on_terms_does_not_forbid_what_a_wiped_disk_excuses() -> None:
 
 def test_an_anomaly_names_its_polls() -> None:
     anomaly = BROKEN["two leaders"][0].broken()[Invariant.ELECTION_SAFETY]
-    assert (anomaly.nodes, anomaly.at) == (("n0", "n1"), 16 * SECOND // 10)
+    assert (anomaly.nodes, anomaly.at) == (("n0", "n1"), 48 * SECOND // 10)
     assert anomaly.details[1] == (
-        "n1 at 1.600 s: led term 1, in 8 polls since 0.900 s, after its start 1"
+        "n1 at 4.800 s: led term 1, in 40 polls since 0.900 s, after its start 1"
     )
 
 
@@ -325,7 +447,7 @@ def test_a_pause_between_polls_is_no_time_in_a_role() -> None:
         (Polls().show("n0", applied=1, digest="a"), {Invariant.DETERMINISM}),
         (Polls().show("n0", log="1/1", applied=1), {Invariant.LOG_MATCHING}),
         (
-            Polls().show("n0", log="1/1", commit=1),
+            Polls().grow("n0", None, 1, "1/1", "2/1", "3/1", "4/1"),
             {Invariant.LOG_MATCHING, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT},
         ),
     ],
@@ -382,7 +504,7 @@ def _step(rng: random.Random, nodes: dict[str, _Replica], leap_max: int) -> str 
     leap_max=st.sampled_from((1, 1, 9)),
     missing=st.sets(st.sampled_from(Status.__struct_fields__), max_size=2),
 )
-def test_torn_late_and_lost_polls_of_a_lawful_cluster_break_nothing(
+def test_torn_stalled_and_lost_polls_of_a_lawful_cluster_break_nothing(
     seed: int, leap_max: int, missing: set[str]
 ) -> None:
     rng, polls = random.Random(seed), Polls()
@@ -399,12 +521,14 @@ def test_torn_late_and_lost_polls_of_a_lawful_cluster_break_nothing(
             late = {f: getattr(old_status, f) for f in rng.sample(Status.__struct_fields__, 2)}
             head = old_log[: rng.randint(0, len(old_log))]
             torn = head + [entry for entry in log if not head or entry.index > head[-1].index]
-            answers = [(structs.replace(status, **late), torn)] + [(status, log)] * 6
-            for answer, entries in answers[rng.choice((0, 0, 1)) : rng.randint(2, 7)]:
+            stall = [(structs.replace(status, **late), torn)] * rng.choice((0, 1, 1, HELD, LONG))
+            for answer, entries in stall + [(status, log)] * rng.randint(1, 6):
                 polls.answer(
                     name,
                     structs.replace(answer, **dict.fromkeys(missing)),
                     entries if rng.random() < 0.7 else None,
                     rng.choice((1, 10, 10, 10, 100)) * SECOND // 100,
                 )
-    assert not polls.broken()
+    for name, node in nodes.items():
+        polls.answer(name, *node.view())
+    assert not polls.rest(*nodes).broken()

@@ -121,7 +121,9 @@ class Watched:
 async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
     nodes = tmp_path_factory.mktemp("run") / "nodes"
     raft = GossipRaft().for_run(RunOptions(nodes=3, seed=1))
-    async with SystemRunner(raft, 3, nodes, random.Random(1), workload="register") as system:
+    jumps = [SkewClock(All(), SECOND)]  # These are done from outside, and must be planned.
+    runner = SystemRunner(raft, 3, nodes, random.Random(1), workload="register", faults=jumps)
+    async with runner as system:
         cluster = Watched(raft, system, nodes)
         await cluster.settle()
         for _ in range(5):
@@ -215,45 +217,31 @@ async def test_a_paused_process_can_be_told_something_and_obeys_when_it_goes_on(
     cluster: Watched,
 ) -> None:
     system, rng = cluster.system, random.Random(1)
-    drifting = await inject(SkewClock(Named((NodeId("n1"),)), 5 * SECOND), system, rng)
+    drifting = await inject(DriftClock(Named((NodeId("n1"),)), 1_000), system, rng)
     paused = await inject(Pause(Named((NodeId("n1"),))), system, rng, [drifting])
     assert not await cluster.answers(NodeId("n1"))
     await undo(drifting, system)
     await undo(paused, system)
     await cluster.settle()
-    assert await cluster.clock_off_ns(NodeId("n1")) < 5 * SECOND
+    assert await cluster.clock_off_ns(NodeId("n1")) == await cluster.clock_off_ns(NodeId("n1"))
 
 
-async def test_clocks_are_wrong_as_told_also_after_a_new_start_and_go_on(cluster: Watched) -> None:
+async def test_jumps_spare_the_monotonic_clock_and_a_drift_outlasts_a_restart(
+    cluster: Watched,
+) -> None:
     system, rng = cluster.system, random.Random(1)
     node = NodeId("n2")  # No other test sets its clock.
     target = Named((node,))
-    assert await cluster.clock_off_ns(node) == 0
-    bumped = await inject(BumpClock(target, 3 * SECOND), system, rng)
-    assert bumped.detail == "set forward by 3000 ms; its clock is off by +3,000 ms"
-    assert bumped.effect
-    killed = await inject(Kill(target), system, rng, [bumped])
-    await undo(killed, system)
-    assert await cluster.clock_off_ns(node) == 3 * SECOND
-    await undo(bumped, system)
-    assert await cluster.clock_off_ns(node) == 3 * SECOND
-    skewed = await inject(SkewClock(target, 10 * SECOND), system, rng)
-    assert await cluster.clock_off_ns(node) == 13 * SECOND
-    await undo(skewed, system)
-    # After the undo, the clock stands still until the skew is gone.
-    assert await cluster.clock_off_ns(node) < 13 * SECOND
+    for jump in (BumpClock(target, 3 * SECOND), StrobeClock(target, Nanos(SECOND), Nanos(MS))):
+        jumped = await inject(jump, system, rng)
+        assert [await cluster.clock_off_ns(node) for _ in range(20)] == [0] * 20
+        assert (await undo(jumped, system)).effect
+    drifting = await inject(DriftClock(target, 1_000_000), system, rng)
+    assert drifting.effect
+    await undo(await inject(Kill(target), system, rng, [drifting]), system)
+    assert await cluster.clock_off_ns(node) < await cluster.clock_off_ns(node)
     await heal_all(system)
-    await inject(DriftClock(target, 1_000_000), system, rng)
-    before = await cluster.clock_off_ns(node)
-    await pause(0.1)
-    assert await cluster.clock_off_ns(node) > before
-    await heal_all(system)
-    off = await cluster.clock_off_ns(node)
-    assert off == await cluster.clock_off_ns(node)
-    strobing = await inject(StrobeClock(target, Nanos(60 * SECOND), Nanos(MS)), system, rng)
-    seen = [await cluster.clock_off_ns(node) for _ in range(100)]
-    assert len(set(seen)) > 2
-    await undo(strobing, system)
+    assert await cluster.clock_off_ns(node) == await cluster.clock_off_ns(node) > 0
 
 
 async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> None:

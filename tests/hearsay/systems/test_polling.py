@@ -174,6 +174,24 @@ async def test_leader_is_the_waking_node_that_leads_the_highest_term() -> None:
         assert cluster.polling.leader() == "n0"
 
 
+async def test_nodes_that_differ_after_a_run_are_polled_until_their_stall_ends(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(polling, "RESTING_MAX_NS", 10**9 * SECOND)
+    digests = {"n0": "whole", "n1": "half"}
+    async with polled(
+        status=lambda at: Status(applied_index=1, digest=digests[at.name])
+    ) as cluster:
+        await until(lambda: cluster.of("n0") and cluster.of("n1"))
+        await cluster.polling.finish(may_wait=False)
+        finishing = asyncio.create_task(cluster.polling.finish(may_wait=True))
+        before = len(cluster.polls)
+        await until(lambda: len(cluster.polls) > before + 50)
+        assert not finishing.done()
+        digests["n1"] = "whole"
+        await until(finishing.done)
+
+
 async def test_error_of_the_driver_is_no_answer_and_is_told() -> None:
     def status(_: Node) -> Status:
         raise ConnectionRefusedError("closed")
