@@ -45,6 +45,8 @@ def claims(life: PolledLife) -> Iterator[Claim]:
     """
     streaks = list(life.streaks(lambda status: (status.term, status.role)))
     leads = [False, *(each.status.role == LEADER for each in streaks), False]
+    # Terms only rise, so a node that rests in a term has not led a later one.
+    at_rest = [each.status.term for each in life.streaks(lambda status: status.term) if each.rests]
     for k, streak in enumerate(streaks):
         led_before, leads_now, leads_next = leads[k : k + 3]
         term = streak.status.term
@@ -55,7 +57,8 @@ def claims(life: PolledLife) -> Iterator[Claim]:
             and (streak.rests or not led_before)
         ):
             later = (each.status.term for each in streaks[k:] if each.status.term != term)
-            yield Claim(term, streak, streak.is_certain() and not leads_next, next(later, None))
+            is_certain = term in at_rest or (streak.is_certain() and not leads_next)
+            yield Claim(term, streak, is_certain, next(later, None))
 
 
 def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:

@@ -64,7 +64,7 @@ class Doubts:
 
     def __bool__(self) -> bool:
         return any(self._differ.values()) or any(
-            (status.role == LEADER and len(self._leaders.get(status.term, ())) > 1)
+            {node} < self._leaders.get(status.term, set())
             or (status.term is not None and status.term < self._terms.get(node, 0))
             for node, status in self._latest.items()
         )

@@ -156,6 +156,10 @@ BROKEN = {
         led(1).commit("n1", 1, range(LONG), "leader").show("n1", "follower", 3),
         {Invariant.ELECTION_SAFETY},
     ),
+    "a second leader that steps down within the term": (
+        led(1).show("n1", "leader", 1).show("n1", "follower", 1).rest("n1"),
+        {Invariant.ELECTION_SAFETY},
+    ),
     "two leaders, and the next term is another's": (
         led(1).show("n1", "leader", 1).show("n1", "follower", 2).show("n2", "leader", 2).rest("n2"),
         {Invariant.ELECTION_SAFETY},
