@@ -147,7 +147,7 @@ def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
     lines = hearsay_here("faults", "--system", system).stdout.splitlines()
     working, _, others = "\n".join(lines).partition("Not here:")
     assert re.search(r"By the system's methods:\n  compact +The store rewrites its log", working)
-    assert re.search(r"By a patch in the vDSO:\n  clock ", working)
+    assert re.search(r"By a patch in the vDSO.*:\n  clock ", working)
     assert re.search(r"By signals:\n  kill ", working)
     assert re.search(r"membership.*:\n.* needs add_node", others)
     refused = hearsay_here("faults", "membership", "--system", system)
