@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -58,7 +59,7 @@ def up(
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
     if tls and configuration is not None:
         raise BadInput('--tls: cannot be used with a configuration file; set "tls" in that file')
-    with writing(data), as_command_errors():
+    with writing(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
             given = load_configuration(configuration)
@@ -66,10 +67,10 @@ def up(
             if configuration.resolve() != copy.file.resolve():
                 _write(copy)
             return _run_all(copy, data, bug, rebuild=rebuild)
-        ports = [ReservedPort() for _ in range(nodes)]
+        ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(nodes)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
-        observed = {node: ReservedPort() for node in addresses}
+        observed = {node: reserved.enter_context(closing(ReservedPort())) for node in addresses}
         chosen = Configuration(
             data / FILE_NAME,
             "hand",

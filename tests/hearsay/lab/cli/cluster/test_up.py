@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import select
@@ -178,6 +179,7 @@ def test_certificates_that_cannot_be_made_are_the_environments_fault(tmp_path: P
     assert done.returncode == 4
     assert "certificates" in done.stderr
     assert len(done.stderr.splitlines()) == 1
+    gc.collect()  # A port that is still reserved now causes a warning, which fails this test.
 
 
 def test_lag_and_membership_are_told_by_the_longest_log() -> None:
