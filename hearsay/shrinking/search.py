@@ -27,7 +27,7 @@ from hearsay.shrinking.candidate import KEEP, Candidate, Move, Symptom, moves
 MEASUREMENTS: Final = 5
 """The number of fresh trials that measure how often the result fails."""
 TRIES_MAX: Final = 12
-"""A move is tried at most this many times."""
+"""A move is tried at most this many times, unless it drops a single fault."""
 HOPELESS: Final = 20
 """The search ends if nothing has failed again, and the original has passed this many times."""
 
@@ -189,7 +189,10 @@ class LiveSearch:
         for rank, (move, forms) in enumerate(base.moves.items()):
             spent = _spent(base, move)
             if len(forms[0].steps) < len(base.faults):
-                limit, doubt = tries, _spent_on_more(base, move)
+                # A needless fault stays for good if dropping just that one is given up by bad luck.
+                # And perhaps only one of the move's forms can fail, so each gets its own tries.
+                is_last_chance = len(forms[0].steps) == len(base.faults) - 1
+                limit, doubt = tries * (1 + is_last_chance * len(forms)), _spent_on_more(base, move)
             else:  # Such a move is of use only if it fails often.
                 limit, doubt = tries // 2, 0 if move.name == KEEP else 2
             if spent < max(limit, len(forms)) and (base.all.failures or move.name == KEEP):

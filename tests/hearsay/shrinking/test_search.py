@@ -70,9 +70,7 @@ def test_two_faults_far_apart_are_found_although_they_fail_by_chance(
 ) -> None:
     search, _ = searched(lambda one: rate * ({CUT, KILL} <= set(faults_of(one))), seed)
     assert search.best is not None
-    # The search gives up a good move with a chance of one in ten, so one fault too many may stay.
-    assert {CUT, KILL} <= set(faults_of(search.best))
-    assert len(faults_of(search.best)) <= 3
+    assert faults_of(search.best) == [CUT, KILL]
 
 
 def test_a_lucky_failure_does_not_become_the_result() -> None:
