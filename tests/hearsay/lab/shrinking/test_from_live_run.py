@@ -25,7 +25,8 @@ pytestmark = pytest.mark.live
 def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make a store with one live run that is invalid."""
     path = tmp_path_factory.mktemp("store")
-    caught_live(path, "--bug", "stale-read", "--time", "6", "--faults", "pause", "--seed", "4")
+    # A node that is cut off answers stale reads for seconds, so a replay cannot miss them.
+    caught_live(path, "--bug", "stale-read", "--time", "6", "--faults", "partition", "--seed", "4")
     return path
 
 
@@ -77,8 +78,7 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     store: Path, live: RunDirectory
 ) -> None:
     again = hearsay("replay", live.path, "--store", store)
-    # Whether a live run shows the bug again is a matter of timing.
-    assert again.returncode in {ExitCode.INVALID, ExitCode.VALID}, again
+    assert again.returncode == ExitCode.INVALID, again
     latest = RunStore(store).find("latest")
     assert latest.path != live.path
     assert latest.schedule.read_bytes() == live.schedule.read_bytes()
