@@ -15,12 +15,13 @@
 
 A test fails if its run is invalid or inconclusive.  The report of the test then shows the
 evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay show latest-failed``.
+The marker only gives options, so a marked test also fails if it makes no run.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -38,6 +39,8 @@ MARKER: Final = "hearsay"
 TIME_S: Final = 10.0
 SEED: Final = 0
 """The default seed.  It is fixed, so that a test makes the same calls and faults every time."""
+
+_HAS_RUN: Final = pytest.StashKey[bool]()
 
 
 class NotValid(AssertionError):
@@ -81,6 +84,18 @@ def pytest_ignore_collect(collection_path: Path) -> bool | None:
     return all(map(os.path.isfile, files)) or None
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Fail a marked test that would pass without having tested anything."""
+    yield
+    if item.get_closest_marker(MARKER) and _HAS_RUN not in item.stash:
+        pytest.fail(
+            f"@pytest.mark.{MARKER} only gives options, and this test made no run with them;"
+            " take the fixture hearsay_live as an argument, and call it: hearsay_live()",
+            pytrace=False,
+        )
+
+
 @pytest.fixture
 def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
     """Return ``hearsay.run``, made to fail the test unless the run is valid.
@@ -93,6 +108,7 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
     defaults = {"seed": SEED, "time": TIME_S, "store": tmp_path / "hearsay", **_options(request)}
 
     def judge(*system: Any, **options: Any) -> JudgedRun:
+        request.node.stash[_HAS_RUN] = True
         run = hearsay.run(*system, **{**defaults, **options})
         if run or run.directory is None:
             return run
@@ -119,6 +135,7 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     store, defaults = RunStore(_store(request)), _options(request)
 
     def judge(**options: Any) -> JudgedRun:
+        request.node.stash[_HAS_RUN] = True
         given = read_options({**defaults, **options})
         task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
         return simulator_for(task).run(task, store, check_seconds=CHECK_SECONDS)

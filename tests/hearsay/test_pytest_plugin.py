@@ -231,6 +231,27 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         assert problem in said
 
 
+def test_a_marked_test_that_makes_no_run_fails(suite: pytest.Pytester) -> None:
+    suite.makepyfile("""
+        import pytest
+
+        pytestmark = pytest.mark.hearsay(workload="register", faults="none", time=2)
+
+        def test_without_the_fixture(): ...
+
+        def test_without_a_call(hearsay_live): ...
+
+        def test_skipped():
+            pytest.skip()
+
+        def test_with_a_run(hearsay_simulated):
+            hearsay_simulated()
+    """)
+    done = suite.runpytest_subprocess()
+    done.assert_outcomes(passed=1, failed=2, skipped=1)
+    assert "this test made no run" in done.stdout.str()
+
+
 def test_whoever_does_not_use_it_pays_next_to_nothing(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
         import sys
