@@ -7,12 +7,14 @@ time provokes the events, and its *follow-up* waits for one of them from the mom
 from __future__ import annotations
 
 import random
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Custom, Fault, HealAll, RemoveNode, Shun, TransferLeadership
+from hearsay.nemesis.kinds import Variant, steps_of
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
@@ -28,20 +30,35 @@ _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 
 
 def followed_up(
-    rng: random.Random, first: Timed, second: Fault, window_ns: int, catalogue: Catalogue
-) -> tuple[Timed, Timed]:
-    """Return ``first`` and its follow-up ``second``, which is over ``window_ns`` after ``first``.
+    rng: random.Random,
+    first: Sequence[Timed],
+    second: Variant,
+    window_ns: int,
+    catalogue: Catalogue,
+) -> tuple[Sequence[Timed], Sequence[Timed]]:
+    """Return the steps of ``first`` and those of its follow-up ``second``; the two never overlap.
 
-    ``first`` may be shortened.  The two never overlap.
+    The last step of ``first`` may be shortened.  The follow-up is over ``window_ns`` after
+    ``first``, unless it is a series that needs longer; one event then sets off all its steps.
     """
-    trigger = _trigger(rng, first.fault, catalogue)
-    if isinstance(trigger, Leads) and _restarts(first.fault):
-        first = replace(first, duration_ns=Nanos(0))  # Or the election is over before it is.
+    *earlier, last = first
+    trigger = _trigger(rng, last.fault, catalogue)
+    if isinstance(trigger, Leads) and _restarts(last.fault):
+        last = replace(last, duration_ns=Nanos(0))  # Or the election is over before it is.
     held_ns = Nanos(window_ns // 4 // MS * MS)
-    after_ns = Nanos(min(trigger.after_ns, held_ns))
-    trigger = replace(trigger, after_ns=after_ns, within_ns=window_ns - held_ns - after_ns)
-    at_ns = Nanos(first.end_ns)
-    return first, Timed(at_ns=at_ns, duration_ns=held_ns, fault=_aimed(second), when=trigger)
+    after_ns = min(trigger.after_ns, held_ns)
+    steps = steps_of(second, after_ns, held_ns)
+    within_ns = max(window_ns - steps[-1].end_ns, held_ns)
+    at_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
+    return (*earlier, last), [
+        replace(
+            step,
+            at_ns=at_ns,
+            fault=_aimed(step.fault),
+            when=replace(trigger, after_ns=step.at_ns, within_ns=within_ns),
+        )
+        for step in steps
+    ]
 
 
 def _trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:

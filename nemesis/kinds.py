@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from typing import Final, TypeAlias, get_args
 
 from hearsay.nemesis.errors import ImpossiblePlan, UnknownFault
@@ -129,6 +130,13 @@ class FaultSeries:
 Variant: TypeAlias = Fault | FaultSeries
 
 
+def steps_of(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
+    """Return the timed faults of ``variant``; a series may take longer than ``duration_ns``."""
+    if isinstance(variant, FaultSeries):
+        return variant.steps(at_ns, duration_ns)
+    return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=variant),)
+
+
 def variants_of(
     kind: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind] | None = None
 ) -> Sequence[Variant]:
@@ -149,6 +157,19 @@ def variants_of(
     if not alone:
         raise UnknownFault(kind, kinds)
     return alone
+
+
+@cache
+def kinds_that_inject(name: str) -> tuple[str, ...]:
+    """Return the kinds with a fault that has this ``name`` in journals, the plainest first.
+
+    For "lose-power" they begin with "power", not with "outage".
+    """
+    return tuple(
+        kind
+        for kind in FAULT_KINDS
+        if name in map(kind_of, faults_of(variants_of(kind, SAMPLE_NODES)))
+    )
 
 
 def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:

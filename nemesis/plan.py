@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.follow_up import followed_up
-from hearsay.nemesis.kinds import FaultSeries, Variant, faults_of
+from hearsay.nemesis.kinds import Variant, steps_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.trigger import Leads, Trigger
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
@@ -101,7 +101,7 @@ def plan(
         decks = [_dealt(rng, known, leader_first=leader_first) for known in variants]
         windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
         if at_events:
-            steps += _pairs(rng, windows, dealt, catalogue)
+            steps += _pairs(rng, windows, dealt, catalogue, until_ns - pace.tail_ns)
         else:
             steps += _layer(windows, dealt, until_ns, pace)
     steps.sort(key=lambda step: step.at_ns)
@@ -123,7 +123,7 @@ def _layer(
     free_ns = 0
     for window_ns, duration_ns in windows:
         at_ns = max(window_ns, free_ns)
-        coming = _steps(next(variants), at_ns, duration_ns)
+        coming = steps_of(next(variants), at_ns, duration_ns)
         last_ns = max(until_ns - pace.tail_ns, window_ns + duration_ns)
         fitting = [step for step in coming if step.at_ns + step.duration_ns <= last_ns]
         if not fitting and at_ns == window_ns:
@@ -138,23 +138,29 @@ def _pairs(
     windows: Sequence[tuple[int, int]],
     variants: Iterator[Variant],
     catalogue: Catalogue,
-) -> Iterator[Timed]:
-    """Yield a fault and its follow-up for every two windows; a series gives one of its faults."""
+    last_ns: int,
+) -> list[Timed]:
+    """Schedule an item of ``variants`` and its follow-up in every two windows.
+
+    A series keeps all its steps, and delays what comes after it.  If it would last beyond
+    ``last_ns`` it is left out, unless it is the first: that one is cut short.
+    """
+    steps: list[Timed] = []
+    last_ns, late_ns = max(last_ns, sum(windows[-1])), 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
         end_ns = sum(windows[min(number + 1, len(windows) - 1)])
         if end_ns == at_ns + duration_ns:  # The last window is shared.
             duration_ns = _whole(duration_ns // 4)
-        first = _steps(next(variants), at_ns, duration_ns)[0]
-        first = replace(first, duration_ns=min(first.duration_ns, duration_ns))
-        second = rng.choice(faults_of([next(variants)]))
-        yield from followed_up(rng, first, second, end_ns - first.end_ns, catalogue)
-
-
-def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
-    if isinstance(variant, FaultSeries):
-        return variant.steps(at_ns, duration_ns)
-    return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=variant),)
+        first = steps_of(next(variants), at_ns + late_ns, duration_ns)
+        window_ns = end_ns - at_ns - duration_ns
+        for part in followed_up(rng, first, next(variants), window_ns, catalogue):
+            fitting = [step for step in part if step.end_ns <= last_ns]
+            if len(fitting) < len(part):
+                return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
+            steps += part
+        late_ns = max(0, max(step.end_ns for step in steps) - end_ns)
+    return steps
 
 
 def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:

@@ -11,12 +11,13 @@ import pytest
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule, NobodyToHit
-from hearsay.nemesis.fault import Kill
+from hearsay.nemesis.fault import Kill, LosePower, kind_of
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.plan import plan
-from hearsay.nemesis.target import There
+from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.target import Named, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Occurrence, Restarts, Succession
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
@@ -96,13 +97,42 @@ def test_drawn_faults_wait_for_visible_events_and_never_overlap(
     drawn = set[type]()
     for seed in range(30):
         until = Nanos((1 + 2 * seed) * SECOND)
-        kinds = ("kill", "partition", "rolling")
+        kinds = ("kill", "partition")
         made = plan(random.Random(seed), kinds, NODES, until, at_events=True, catalogue=catalogue)
         check_fits(made, NODES)
         assert all(one.end_ns <= other.at_ns <= until for one, other in pairwise(made.steps))
         assert all(step.when is not None and step.when.within_ns for step in made.steps[1::2])
         drawn |= {type(step.when) for step in made.steps[1::2]}
     assert drawn == events
+
+
+@pytest.mark.parametrize("kinds", [("rolling",), ("slow-close",), ("rolling", "power")])
+def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
+    kinds: tuple[str, ...],
+) -> None:
+    waits = set[bool]()
+    for seed in range(20):
+        until = Nanos((20 + seed) * SECOND)
+        made = plan(random.Random(seed), kinds, NODES, until, at_events=True, catalogue=LIVE)
+        check_fits(made, NODES)
+        assert made.steps[-1].at_ns <= until
+        steps = [step for step in made.steps[:-1] if not isinstance(step.fault, LosePower)]
+        waits |= {step.when is not None for step in steps if isinstance(step.fault, Kill)}
+        if "rolling" in kinds:
+            hit = [getattr(step.fault, "target", None) for step in steps]
+            assert hit[: len(NODES)] == [Named((node,)) for node in NODES]
+            assert hit[-1] == Named(NODES[-1:])
+            assert all(begins(a) + a.duration_ns <= begins(b) for a, b in pairwise(steps))
+        else:
+            kills = [(a, b) for a, b in pairwise(steps) if isinstance(b.fault, Kill)]
+            leads = {(kind_of(a.fault), begins(b) - begins(a)) for a, b in kills}
+            assert leads == {("slow-close", 600 * MS)}
+    assert waits == {False, True}
+
+
+def begins(step: Timed) -> int:
+    """Return when a step begins if its event comes at once."""
+    return step.at_ns + (0 if step.when is None else step.when.after_ns)
 
 
 def test_drawn_triggers_use_the_lines_that_the_system_names() -> None:
