@@ -91,9 +91,11 @@ def check_limits(
     }
     found = []
     if too_few := broken.pop(AVAILABILITY, ""):
-        found.append(with_unanswered(Anomaly(LIMIT_EXCEEDED, f"{too_few}."), history))
+        anomaly = Anomaly(LIMIT_EXCEEDED, f"{too_few}.", symptom=AVAILABILITY)
+        found.append(with_unanswered(anomaly, history))
     if broken:  # One anomaly for all, since a summary shows only the first.
-        found.append(Anomaly(LIMIT_EXCEEDED, "; ".join(broken.values())))
+        said = "; ".join(broken.values())
+        found.append(Anomaly(LIMIT_EXCEEDED, said, symptom=", ".join(sorted(broken))))
     if found:
         return Invalid(tuple(found))
     for limit in limits:

@@ -77,5 +77,5 @@ class FunctionChecker:
 def _is_anomaly_of(history: History, each: object) -> bool:
     if not isinstance(each, Anomaly):
         return False
-    has_texts = {type(each.kind), type(each.explanation)} == {str}
+    has_texts = {type(each.kind), type(each.symptom), type(each.explanation)} == {str}
     return has_texts and all(index in range(len(history.ops)) for index in each.evidence)

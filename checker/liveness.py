@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -16,6 +17,7 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, kinds_that
+from hearsay.histories.cluster.log_lines import fatal_line, without_numbers
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
@@ -44,6 +46,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
     anomalies = [
         Anomaly(
             kind="unexpected death",
+            symptom=_symptom(death),
             source=SOURCE,
             evidence=(),
             explanation=_last_words(death),
@@ -57,6 +60,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
     anomalies += [
         Anomaly(
             kind="log alarm",
+            symptom=without_numbers(alarm.line),
             source="System.log_alarms",
             evidence=(),
             explanation=f"{alarm.node} logged, at or before {alarm.time / 1e9:.3f} s: {alarm.line}",
@@ -90,6 +94,16 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
     return conclude(anomalies, observed, settled[-1].detail if settled else "")
+
+
+def _symptom(death: NodeDied) -> str:
+    """Return the exit status and the fatal line, or else what is constant in how the node ended."""
+    if (status := re.search(r"exit code \d+$|\bSIG[A-Z]+$", death.status)) is None:
+        return without_numbers(death.status)
+    # Other signals come without warning, so the last line is whatever the node was busy with.
+    chose_to_end = not status[0].startswith("SIG") or status[0] == "SIGABRT"
+    line = without_numbers(fatal_line(death.last_lines, may_be_any=chose_to_end))
+    return f"{status[0]}: {line}" if line else status[0]
 
 
 def _last_words(death: NodeDied) -> str:

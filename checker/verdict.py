@@ -57,6 +57,9 @@ class Anomaly:
 
     Attributes:
         kind: Its name in the literature ("nonlinearizable", "election safety").
+        symptom: Tells apart different failures of one kind ("stale-read"), if there are any.  It
+            must not vary with keys, values, nodes or times.  The checker's name, ``kind`` and
+            ``symptom`` make up the *signature*, by which campaigns and shrinking know a failure.
         ops: The operations that show it.  They are kept as ``evidence``, by their indices.
         source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
         evidence: Indices of the operations that suffice to show it, ascending; empty if node events
@@ -88,6 +91,7 @@ class Anomaly:
     explanation: str
     _: KW_ONLY
     ops: Any = field(default=UNSET, repr=False)  # An ``InitVar``, which msgspec could not decode.
+    symptom: str = ""
     source: str = ""
     evidence: tuple[int, ...] = ()
     details: tuple[str, ...] = ()
@@ -198,7 +202,8 @@ class Invalid:
 
     ``note`` is a remark about the anomalies as a whole. ``more`` is the number of further anomalies
     that were found but left out of ``anomalies``. ``loss`` counts what is gone for good, if
-    anything: "57 of 738 acknowledged additions lost".
+    anything: "57 of 738 acknowledged additions lost". ``undecided`` says why another part of the
+    history could not be judged, and so may have further anomalies; it is not stored with a run.
     """
 
     anomalies: tuple[Anomaly, ...]
@@ -206,6 +211,7 @@ class Invalid:
     more: int = 0
     loss: str = ""
     scope: InvariantScope | None = None
+    undecided: Inconclusive | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"
@@ -222,7 +228,7 @@ class Inconclusive:
 Verdict: TypeAlias = Valid | Invalid | Inconclusive
 
 SHOWN_MAX: Final = 10
-"""An invalid verdict carries at most this many anomalies of each kind."""
+"""An invalid verdict carries at most this many anomalies of each kind and symptom."""
 
 
 def conclude(found: Sequence[Anomaly], observed: Observations, note: str = "") -> Verdict:
@@ -279,10 +285,10 @@ def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verd
 
 
 def _first_of_each(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
-    shown = Counter[str]()
+    shown = Counter[tuple[str, str]]()
     for anomaly in found:
-        shown[anomaly.kind] += 1
-        if shown[anomaly.kind] <= SHOWN_MAX:
+        shown[anomaly.kind, anomaly.symptom] += 1
+        if shown[anomaly.kind, anomaly.symptom] <= SHOWN_MAX:
             yield anomaly
 
 
@@ -313,13 +319,16 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 consequences.append(note)
                 uncarried += more
                 loss = loss or verdict.loss
+                unknowns += [verdict.undecided] if verdict.undecided else []
             case Inconclusive():
                 unknowns.append(verdict)
             case _:
                 assert_never(verdict)
     if anomalies:
         in_time = tuple(sorted(anomalies, key=by_time))
-        return Invalid(in_time, _listed(*consequences), uncarried, loss)
+        return Invalid(
+            in_time, _listed(*consequences), uncarried, loss, undecided=next(iter(unknowns), None)
+        )
     if unknowns:
         return min(unknowns, key=lambda unknown: unknown.cause is not Cause.CHECKER_CRASHED)
     if not valid:

@@ -7,9 +7,10 @@ operations of every single object are.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import islice, takewhile
 from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
@@ -24,13 +25,22 @@ from hearsay.checker.linearizability.engines import (
     TINY_OPS_MAX,
     find,
 )
-from hearsay.checker.linearizability.explanation.explain import explain
+from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker.linearizability.explanation.explain import explain, explain_origins
 from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.guarded import Guarded
 from hearsay.checker.models.shortcuts import as_model, judge_by, model_for
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.verdict import (
+    SHOWN_MAX,
+    Anomaly,
+    Cause,
+    Inconclusive,
+    Invalid,
+    Verdict,
+    conclude,
+)
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
@@ -133,7 +143,9 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
             judge = partial(_judge_guarded, parts, known, more, small_ops_max)
             judged |= dict(zip(hard, each(judge, hard), strict=True))
             hard = _undecided(hard, judged)
-    return _summary(history, [judged[key] for key in parts], budget)
+    violations = {key: it for key in parts if callable(it := judged[key].problem)}
+    anomalies = _explained(history, violations, parts, known, budget)
+    return _summary(history, [judged[key] for key in parts], anomalies)
 
 
 def witness(
@@ -263,9 +275,10 @@ def _name(key: str) -> str:
     return f"key {describe_key(key)}" if key else "the history"
 
 
-def _summary(history: History, judged: Sequence[KeyVerdict], budget: Budget) -> Verdict:
+def _summary(
+    history: History, judged: Sequence[KeyVerdict], anomalies: Sequence[Anomaly]
+) -> Verdict:
     undecided = [each.problem for each in judged if isinstance(each.problem, Inconclusive)]
-    anomalies = _explained([each.problem for each in judged if callable(each.problem)], budget)
     if undecided and not anomalies:
         first, *others = undecided
         more = f"; {len(undecided)} keys are undecided" if others else ""
@@ -273,16 +286,46 @@ def _summary(history: History, judged: Sequence[KeyVerdict], budget: Budget) -> 
     answered, _, _ = history.counts()
     judged_ops = f"{format_count(len(judged), 'key')}, {format_count(answered, 'answered op')}"
     note = f"{judged_ops} ({_engines(judged)})" if judged and not anomalies else ""
-    return conclude(anomalies, answers_in(history), note)
+    verdict = conclude(anomalies, answers_in(history), note)
+    if isinstance(verdict, Invalid) and undecided:
+        return replace(verdict, undecided=undecided[0])
+    return verdict
 
 
-def _explained(violations: Sequence[Violation], budget: Budget) -> list[Anomaly]:
-    """Return an anomaly for each violation; those that no verdict shows only count."""
+def _explained(
+    history: History,
+    violations: Mapping[str, Violation],
+    parts: Mapping[str, History],
+    model: Model[State],
+    budget: Budget,
+) -> list[Anomaly]:
+    """Return an anomaly for each key's violation, and one for each symptom that these would hide.
+
+    Those that no verdict shows only count.
+    """
     if not violations:
         return []
     budget = budget.for_evidence()
-    shown = [violation(budget) for violation in violations[:SHOWN_MAX]]
-    return shown + shown[-1:] * (len(violations) - len(shown))
+    shown = [violation(budget) for violation in islice(violations.values(), SHOWN_MAX)]
+    counted = len(violations) - len(shown)
+    if isinstance(model, Guarded):
+        return shown + shown[-1:] * counted
+
+    def in_time() -> Iterator[str]:
+        """Yield the keys that are shown, and then others while there is time."""
+        keys = iter(violations)
+        yield from islice(keys, SHOWN_MAX)
+        yield from takewhile(lambda _: not budget.deadline(), keys)
+
+    told, looked_at = {each.symptom for each in shown}, (parts[key] for key in in_time())
+    if symptoms.LOST_WRITE in told and symptoms.are_reads_stale(history, looked_at, model):
+        stale = partial(replace, symptom=symptoms.STALE_READ)
+        shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+    hidden: dict[str, Anomaly] = {}
+    for key in in_time():
+        for anomaly in explain_origins(key, parts[key], model):
+            hidden.setdefault(anomaly.symptom, anomaly)
+    return [*shown, *shown[-1:] * counted, *(hidden[name] for name in hidden if name not in told)]
 
 
 def _engines(judged: Sequence[KeyVerdict]) -> str:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
 from hearsay.checker.base import Budget, Model, State, object_of
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
 from hearsay.checker.models.shortcuts import as_model
@@ -158,6 +159,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     )
     return Anomaly(
         kind=KIND,
+        symptom=symptoms.impossible(counterexample.op),
         source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(

@@ -48,7 +48,7 @@ def check_invariants(sources: Iterable[Source]) -> Verdict | None:
         except OutOfTime as stop:
             unfinished = Inconclusive(Cause.TIME_LIMIT, str(stop))
     if findings:
-        return Invalid(findings.anomalies(), scope=findings.scope())
+        return Invalid(findings.anomalies(), scope=findings.scope(), undecided=unfinished)
     if unfinished is not None or not findings.checked:
         return unfinished
     seen = [each for each in seen if each.used]

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.checker.figures import Figure
+from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.errors import ReportError
 from hearsay.exit_codes import ExitCode, of_verdict
@@ -85,6 +86,11 @@ class Judgement:
         """The violations in the order in which they became visible; at most ten of each kind."""
         overall = self.overall
         return overall.anomalies if isinstance(overall, Invalid) else ()
+
+    @property
+    def signatures(self) -> tuple[str, ...]:
+        """The anomalies' signatures, each once: "linearizable: nonlinearizable: stale-read"."""
+        return signatures(self.verdicts)
 
     @property
     def exit_code(self) -> ExitCode:

@@ -10,6 +10,7 @@ from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.faults import fates
 from hearsay.checker.figures import Figure
 from hearsay.checker.reasons import Reason
+from hearsay.checker.signatures import signature_of
 from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
@@ -225,9 +226,9 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
         if isinstance(verdict, Invalid)
         for anomaly in verdict.anomalies
     ]
-    kinds: dict[str, list[tuple[str, Anomaly]]] = {}
+    kinds: dict[tuple[str, str], list[tuple[str, Anomaly]]] = {}
     for checker, anomaly in sorted(found, key=lambda each: by_time(each[1])):
-        kinds.setdefault(anomaly.kind, []).append((checker, anomaly))
+        kinds.setdefault((anomaly.kind, anomaly.symptom), []).append((checker, anomaly))
     for first, *others in kinds.values():
         yield from _anomaly_lines(*first, history)
         if others:
@@ -240,6 +241,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     source = anomaly.source and f" ({anomaly.source})"
     yield f"{anomaly.kind}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
+    yield f"  (the signature: {signature_of(checker, anomaly)})"
     if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         yield f"  (the rule: {rule})"
     names_operations = _names_operations(anomaly.details)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from operator import itemgetter
 from pathlib import Path
 from typing import Final, assert_never
 
@@ -12,6 +11,7 @@ from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.figures import NO_FIGURES, Figure
+from hearsay.checker.signatures import by_signature, signatures
 from hearsay.checker.verdict import (
     Anomaly,
     Cause,
@@ -21,7 +21,6 @@ from hearsay.checker.verdict import (
     Observations,
     Valid,
     Verdict,
-    by_time,
     combine,
 )
 from hearsay.errors import BadInput
@@ -60,6 +59,7 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     schema_version: int
     verdict: str
     sentence: str
+    signatures: tuple[str, ...] | UnsetType = UNSET
     warnings: tuple[str, ...] = ()
     figures: dict[str, Figure] | UnsetType = UNSET
     checkers: tuple[_Checked, ...]
@@ -106,6 +106,7 @@ def encode_verdicts(
         schema_version=SCHEMA_VERSION,
         verdict=word(whole),
         sentence=sentence(whole),
+        signatures=signatures(verdicts) or UNSET,
         warnings=warnings,
         figures=dict(figures) or UNSET,
         checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
@@ -175,10 +176,4 @@ def _verdict(path: Path, checked: _Checked) -> Verdict:
 
 def anomalies(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
     """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
-    found = [
-        (by_time(anomaly), f"{name}: {anomaly.kind}")
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Invalid)
-        for anomaly in verdict.anomalies
-    ]
-    return tuple(dict.fromkeys(name for _, name in sorted(found, key=itemgetter(0))))
+    return tuple(dict.fromkeys(each.finding for each in by_signature(verdicts)))

@@ -7,10 +7,13 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.histories.cluster.log_lines import without_numbers
 from hearsay.systems.logs import LogFollower, LoggedLine
 
 LINE_MAX: Final = 500
 """A reported log line is cut to this many characters."""
+ALARMS_MAX: Final = 1_000
+"""A run reports at most this many different lines."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,7 +26,10 @@ class Alarm:
 
 
 class LogWatch:
-    """Scans the nodes' logs for regular expressions, and reports each expression once per node."""
+    """Scans the nodes' logs for regular expressions, and reports each line once per node.
+
+    Lines that differ only in their numbers count as one.
+    """
 
     def __init__(self, logs: LogFollower, patterns: Iterable[str]) -> None:
         """Watch for lines that match one of ``patterns``."""
@@ -40,7 +46,7 @@ class LogWatch:
         self._found = {key: alarm for key, alarm in self._found.items() if alarm.node != node}
 
     def look(self, later: Collection[str] = ()) -> Iterator[Alarm]:
-        """Yield an alarm for each new log line that matches a pattern, once per node and pattern.
+        """Yield an alarm for each new log line that matches a pattern, once per node and line.
 
         The alarms of the nodes listed in ``later`` are left for a later call.
         """
@@ -51,7 +57,7 @@ class LogWatch:
 
     def _scan(self, line: LoggedLine) -> None:
         for pattern in self._patterns:
-            key = line.node, pattern.pattern
-            if key not in self._reported and pattern.search(line.text):
+            if pattern.search(line.text) and len(self._reported) + len(self._found) < ALARMS_MAX:
                 alarm = Alarm(node=line.node, line=line.text[:LINE_MAX], pattern=pattern.pattern)
-                self._found.setdefault(key, alarm)
+                if (key := (line.node, without_numbers(alarm.line))) not in self._reported:
+                    self._found.setdefault(key, alarm)

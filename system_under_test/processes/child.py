@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
@@ -21,6 +22,7 @@ from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
 _LOG_LINES: Final = 10
+_TRACE_LINES_MAX: Final = 5_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,7 +284,10 @@ class ChildProcess:
         if not self._log.exists():
             return ()
         logged = self._log.read_bytes()[self._logged_before :]
-        return tuple(logged.decode(errors="replace").splitlines()[-_LOG_LINES:])
+        lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
+        last, fatal = lines[-_LOG_LINES:], fatal_line(lines)
+        # A long stack trace must not push out the line that says what went wrong.
+        return (fatal, *last) if fatal not in "\n".join(last) else tuple(last)
 
 
 def describe(status: int) -> str:

@@ -42,7 +42,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     **{name: {*FAULT_INTERFACES, f"{HISTORIES}.quantities"} for name in FAULT_INTERFACES},
     SHARED: set(),
     OWN_PAGES: {"starlette"},
-    PROCESSES: set(),
+    PROCESSES: {f"{HISTORIES}.cluster.log_lines"},
     CORE: set(),
     PORTS: {CORE},
     HOST: {CORE, PORTS},

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import product
 from typing import Final
 
 from hearsay.checker.base import ElementModel
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation, explain_failed
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.abridging import abridge
@@ -39,13 +40,7 @@ def tell_of_elements(
         model: Tells which elements each operation adds, removes or depends on.
         clock: Formats moments.
     """
-    offers: dict[Hashable, list[Op]] = {}
-    failed: dict[Hashable, list[Op]] = {}
-    for op in ops:
-        side = failed if isinstance(op.outcome, Failed) else offers
-        for token in model.offers(op.call, answer_of(op)):
-            side.setdefault(token, []).append(op)
-    tale = _Tale(offers, failed, clock)
+    tale = _Tale(*_offers(ops, model), clock)
     for op in sorted(evidence, key=lambda op: (-op.completed, -op.index)):
         if isinstance(op.outcome, Ok):
             for token in model.relies_on(op.call, op.outcome):
@@ -55,6 +50,29 @@ def tell_of_elements(
     appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
     missed = (tell_of_missing(pair, clock) for pair in product(reads, appends))
     return next(filter(None, missed), None)
+
+
+def tell_of_strays(ops: Sequence[Op], model: ElementModel) -> Iterator[tuple[Op, Explanation]]:
+    """Yield each of ``ops`` that shows an element which nobody added, or only calls that failed."""
+    offers, failed = _offers(ops, model)
+    for op in ops:
+        tokens = model.relies_on(op.call, op.outcome) if isinstance(op.outcome, Ok) else ()
+        for token in (token for token in tokens if token not in offers):
+            if explanation := _Tale(offers, failed, clock_for((op,))).of(op, token):
+                yield op, explanation
+
+
+def _offers(
+    ops: Sequence[Op], model: ElementModel
+) -> tuple[dict[Hashable, list[Op]], dict[Hashable, list[Op]]]:
+    """Return the ops that may have offered each token, and those that failed to."""
+    offers: dict[Hashable, list[Op]] = {}
+    failed: dict[Hashable, list[Op]] = {}
+    for op in ops:
+        side = failed if isinstance(op.outcome, Failed) else offers
+        for token in model.offers(op.call, answer_of(op)):
+            side.setdefault(token, []).append(op)
+    return offers, failed
 
 
 def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
@@ -70,6 +88,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
             whole = "set" if isinstance(add.call, Add) else "list"
             lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
             return Explanation(
+                symptoms.LOST_WRITE,
                 f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
                 f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
@@ -131,6 +150,7 @@ def _shown_by(op: Op) -> list[Hashable]:
 def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Explanation:
     lacking = f"process {read.process}'s read lacks {element}"
     return Explanation(
+        symptoms.LOST_WRITE,
         f"{lacking} at {clock(read.completed)}, although process {earlier.process} had read that "
         f"element at {clock(earlier.completed)}, before the later read began",
         "Missing element",
@@ -167,7 +187,7 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
             if not is_set:
                 brief += f", but it was appended only {how_often(len(added))}"
             sentence = f"{brief}: the {whole} was {abridge(seen, [name])}"
-            return Explanation(sentence, REPEATED, brief), added
+            return Explanation(symptoms.DUPLICATE, sentence, REPEATED, brief), added
     return None
 
 
@@ -193,14 +213,17 @@ class _Tale:
         if not sources:
             refused = self.failed.get(token)
             if not refused:
-                return Explanation(f"{saw} shows {element}, but nobody ever tried to add it")
+                return Explanation(
+                    symptoms.FROM_NOWHERE, f"{saw} shows {element}, but nobody ever tried to add it"
+                )
             acts = Acts(self.clock)
             return explain_failed(f"{saw} shows {element}", acts.did(op), refused, acts)
         first = min(sources, key=lambda each: each.invoked)
         if first.invoked > op.completed:
             return Explanation(
+                symptoms.FROM_THE_FUTURE,
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
-                f"{describe_call(first.call)} began only at {self.clock(first.invoked)}"
+                f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
         taken = self.offers.get(_taken(token), [])
         if isinstance(op.call, Dequeue) and len(taken) > len(sources):
@@ -208,7 +231,10 @@ class _Tale:
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
             )
             times = how_often(len(sources))
-            return Explanation(f"{element} was taken by {who}, but it was enqueued only {times}")
+            return Explanation(
+                symptoms.DUPLICATE,
+                f"{element} was taken by {who}, but it was enqueued only {times}",
+            )
         return None
 
 

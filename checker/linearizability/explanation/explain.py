@@ -6,17 +6,19 @@ enough to rule out every linearization.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker.base import Budget, ElementModel, Model, State
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
     tell_of_lost,
     tell_of_missing,
     tell_of_repeated,
+    tell_of_strays,
 )
 from hearsay.checker.linearizability.explanation.holders import tell_of_holders
 from hearsay.checker.linearizability.explanation.long_reads import tell_of_long_read
@@ -29,7 +31,11 @@ from hearsay.checker.linearizability.explanation.minimal import (
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
 from hearsay.checker.linearizability.explanation.returns import tell_of_returns
 from hearsay.checker.linearizability.explanation.texts import tell_of_texts
-from hearsay.checker.linearizability.explanation.values import tell_of_sources, tell_of_values
+from hearsay.checker.linearizability.explanation.values import (
+    tell_of_origins,
+    tell_of_sources,
+    tell_of_values,
+)
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.lists import AppendList
@@ -151,6 +157,20 @@ def explain(
     return _anomaly(key, explanation, proof, culprit.op, details=details, order=order_of(prefix))
 
 
+def explain_origins(key: str, part: History, model: Model[State]) -> Iterator[Anomaly]:
+    """Yield an anomaly for each answer with a value or element that no call can have put there.
+
+    Such an answer is wrong whatever came before it, while ``explain`` stops at a key's first flaw.
+    """
+    if isinstance(model, CasRegister):
+        told = tell_of_origins(part.ops, model)
+    elif isinstance(model, ElementModel):
+        told = tell_of_strays(part.ops, model)
+    else:
+        return
+    yield from (_anomaly(key, explanation, (op,), op) for op, explanation in told)
+
+
 def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
     """Return all ops on the same set element as ``culprit``.
 
@@ -198,6 +218,7 @@ def _anomaly(
     name = describe_key(key)
     return Anomaly(
         kind=KIND,
+        symptom=explanation.symptom,
         source=SOURCE,
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
         explanation=f"key {name}: {explanation.sentence}",
@@ -312,19 +333,20 @@ class _Story:
             if not self.is_stretch and (
                 said := tell_of_returns(self.evidence, accused, model, acts, budget)
             ):
-                return self._impossible(said)
+                return self._impossible(said, model)
         elif isinstance(model, ElementModel):
             if found := tell_of_elements(self.ops, self.evidence, model, self.clock):
                 return found
         elif isinstance(model, OwnedMutex) and (said := tell_of_holders(self.evidence, self.clock)):
-            return Explanation(said)
-        return self._of_core(model) or self._impossible(self.fallback(model))
+            return Explanation(symptoms.TWO_HOLDERS, said)
+        return self._of_core(model) or self._impossible(self.fallback(model), model)
 
-    def _impossible(self, sentence: str) -> Explanation:
+    def _impossible(self, sentence: str, model: Model[State]) -> Explanation:
         """Return ``sentence`` as an explanation with the generic headline "Impossible answer"."""
-        return Explanation(
-            sentence, "Impossible answer", Acts(self.clock).did(self.counterexample.op)
-        )
+        op = self.counterexample.op
+        # If a register's value has a proper origin, it can only be wrong by being too old.
+        symptom = symptoms.LOST_WRITE if isinstance(model, CasRegister) else symptoms.impossible(op)
+        return Explanation(symptom, sentence, "Impossible answer", Acts(self.clock).did(op))
 
     def _of_core(self, model: Model[State]) -> Explanation | None:
         """Explain the violation with the reason that the model's near-linear algorithm gives.
@@ -343,7 +365,9 @@ class _Story:
             return None
         core = [self.evidence[row] for row in answer.core]
         acts = "; ".join(dict.fromkeys(Acts(self.clock).saw(op) for op in core))
-        return tell_of_missing(core, self.clock) or self._impossible(f"{acts}: {answer.hint}")
+        return tell_of_missing(core, self.clock) or self._impossible(
+            f"{acts}: {answer.hint}", model
+        )
 
     def fallback(self, model: Model[State]) -> str:
         op, sources = self.counterexample.op, ""

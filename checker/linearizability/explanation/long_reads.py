@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TypeAlias
 
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_missing,
     tell_of_repeated,
@@ -79,7 +80,9 @@ class _Changes:
                 if is_last and gone.completed < read.invoked and isinstance(gone.outcome, Ok):
                     at = clock_for((gone, read))(gone.completed)
                     why = f"process {gone.process} had removed it at {at}, before the read began"
-                    yield _shows("Removed element", read, element, why, *begun, gone)
+                    yield _shows(
+                        symptoms.STALE_READ, "Removed element", read, element, why, *begun, gone
+                    )
         if not self._removed:  # ``tell_of_lost`` has looked for missing elements.
             return
         shown = frozenset(seen)
@@ -93,11 +96,21 @@ class _Changes:
         if late := self._added.get(element, [])[:1]:
             at = clock_for((read, *late))(late[0].invoked)
             why = f"process {late[0].process} began to add it only at {at}, after the read"
-            return _shows("Element from the future", read, element, why, *late)
+            return _shows(
+                symptoms.FROM_THE_FUTURE, "Element from the future", read, element, why, *late
+            )
         if refused := self._refused.get(element):
             why = "every attempt to add it was reported as failed"
-            return _shows("Failed write took effect", read, element, why, *refused)
-        return _shows("Unexpected element", read, element, "nobody ever tried to add it")
+            return _shows(
+                symptoms.FAILED_WRITE, "Failed write took effect", read, element, why, *refused
+            )
+        return _shows(
+            symptoms.FROM_NOWHERE,
+            "Unexpected element",
+            read,
+            element,
+            "nobody ever tried to add it",
+        )
 
     def wrong_count(self, read: Op, seen: Sequence[str], *, is_list: bool) -> Proof | None:
         """Return a proof that ``read`` shows an element more often than it can be there."""
@@ -123,16 +136,20 @@ class _Changes:
                     f" {clock(add.completed)}, before that of {first} began at"
                     f" {clock(later.invoked)}"
                 )
-                return Explanation(sentence, "Wrong order", brief), (add, later, read)
+                return Explanation(symptoms.WRONG_ORDER, sentence, "Wrong order", brief), (
+                    add,
+                    later,
+                    read,
+                )
             if newest is None or add.invoked > newest[1].invoked:
                 newest = element, add
         return None
 
 
-def _shows(name: str, read: Op, element: str, why: str, *others: Op) -> Proof:
+def _shows(symptom: str, name: str, read: Op, element: str, why: str, *others: Op) -> Proof:
     brief = f"process {read.process}'s read shows {element}"
     sentence = f"{brief} at {clock_for((*others, read))(read.completed)}, but {why}"
-    return Explanation(sentence, name, brief, elements=(element,)), (*others, read)
+    return Explanation(symptom, sentence, name, brief, elements=(element,)), (*others, read)
 
 
 def _fork(earlier: Op, before: Sequence[str], read: Op, seen: Sequence[str]) -> Proof | None:
@@ -144,6 +161,8 @@ def _fork(earlier: Op, before: Sequence[str], read: Op, seen: Sequence[str]) -> 
                 f" {earlier.process} had read {one}"
             )
             sentence = f"{brief}, but appends never change an element's position"
-            told = Explanation(sentence, "Incompatible orders", brief, elements=(one, other))
+            told = Explanation(
+                symptoms.WRONG_ORDER, sentence, "Incompatible orders", brief, elements=(one, other)
+            )
             return told, (earlier, read)
     return None

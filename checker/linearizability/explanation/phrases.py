@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     UNTOLD,
@@ -31,6 +32,7 @@ class Explanation(NamedTuple):
     """An explanation of a violation, and the two parts of its headline.
 
     Attributes:
+        symptom: One of ``symptoms``.
         sentence: The full explanation.
         name: The headline's first part ("Stale read"); empty if there is no headline.
         brief: The headline's second part, which says who did what; empty likewise.
@@ -39,6 +41,7 @@ class Explanation(NamedTuple):
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
     """
 
+    symptom: str
     sentence: str
     name: str = ""
     brief: str = ""
@@ -152,6 +155,7 @@ def explain_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> 
     such = ":" if len(failed) == 1 else ", such as"
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
     return Explanation(
+        symptoms.FAILED_WRITE,
         f"{saw}, but {which} of that value was reported as failed{such} {acts.attempt(first)} at"
         f" {acts.clock(first.invoked)}{reason}",
         "Failed write took effect",

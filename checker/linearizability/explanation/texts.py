@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
 from hearsay.checker.models.text import text_of
 from hearsay.histories.call import Append, Failed, Ok, Read, Write
@@ -50,6 +51,7 @@ def tell_of_texts(
         if is_newer and change.completed < read.invoked:
             missed = f"{describe_value(piece)}, which process {change.process} had {did}"
             explanation = Explanation(
+                symptoms.STALE_READ,
                 f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
                 f" {clock(change.completed)}, before the read began, and no later write explains"
                 " the text",

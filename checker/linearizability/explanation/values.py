@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.base import ValueModel
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.dependencies import Sources
 from hearsay.checker.linearizability.explanation.phrases import (
     Acts,
@@ -20,7 +21,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
 )
 from hearsay.checker.linearizability.explanation.zones import Zone, conflict
 from hearsay.histories.call import Failed, Ok, Read
-from hearsay.histories.notation import Clock
+from hearsay.histories.notation import Clock, clock_for
 from hearsay.histories.op import FOREVER, Nanos, Op, answer_of, precedes
 from hearsay.histories.quantities import how_often
 
@@ -55,6 +56,17 @@ def tell_of_values(
                 return explanation
     zones = conflict(ops, evidence, model)
     return None if zones is None else tale.both_at_once(*zones, model)
+
+
+def tell_of_origins(ops: Sequence[Op], model: ValueModel) -> Iterator[tuple[Op, Explanation]]:
+    """Yield each of ``ops`` that saw a value which nobody wrote, or only calls that failed."""
+    facts = _Facts(ops, model)
+    for op in ops:
+        if facts.value_seen(op) is not None and not facts.is_written(op):
+            clock = clock_for((op,))
+            tale = _Tale((op,), (), facts, Acts(clock), clock)
+            if explanation := tale.phantom(op) or tale.from_failed(op):
+                yield op, explanation
 
 
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
@@ -99,6 +111,7 @@ class _Tale:
         if self.facts.is_initial(op) or self.facts.installers(op) or self.facts.failed_writers(op):
             return None
         return Explanation(
+            symptoms.FROM_NOWHERE,
             f"{self.acts.saw(op)}, but nobody ever tried to write that value",
             "Value from nowhere",
             f"{self.acts.briefly(op)}, which nobody ever wrote",
@@ -118,6 +131,7 @@ class _Tale:
         if first.invoked <= op.completed:
             return None
         return Explanation(
+            symptoms.FROM_THE_FUTURE,
             f"{self.acts.saw(op)}, before anyone wrote that value: {self.acts.attempt(first)} "
             f"began only at {self.clock(first.invoked)}",
             "Read from the future",
@@ -149,8 +163,8 @@ class _Tale:
             if self.facts.is_lost(other):
                 lost = describe_installed(other.call)
                 why = f"nobody ever saw {lost}, so that write may have been lost"
-                return Explanation(f"{finished}; {why}", name, brief)
-            return Explanation(f"{finished}: a stale value", name, brief)
+                return Explanation(symptoms.LOST_WRITE, f"{finished}; {why}", name, brief)
+            return Explanation(symptoms.LOST_WRITE, f"{finished}: a stale value", name, brief)
         return None
 
     def explain_replaced(self, op: Op) -> Explanation | None:
@@ -167,6 +181,7 @@ class _Tale:
                 and self.facts.serving(other) == sources
             ):
                 return Explanation(
+                    symptoms.LOST_WRITE,
                     f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {noun(op.call)} began: "
                     f"the value can only have come from {self.acts.attempt(sources[0])}, and "
@@ -201,6 +216,7 @@ class _Tale:
         often = f"only {how_often(times)}"
         changers = " and ".join(f"process {each.process}" for each in rivals)
         return Explanation(
+            symptoms.LOST_UPDATE,
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
             f"in the register {often}, and each of them replaced that value",
             "Lost update",
@@ -227,6 +243,7 @@ class _Tale:
             else f"{self.acts.attempt(other.first)} had finished at {self.clock(other.begun_by)}"
         )
         return Explanation(
+            symptoms.LOST_WRITE,
             f"the register must have held {one_values} from {begun}"
             f" to {until}. That leaves no time for "
             f"{other_values}: {after}, and {before} (each value was written only once)",
@@ -278,6 +295,9 @@ class _Facts:
 
     def is_initial(self, op: Op) -> bool:
         return self.value_seen(op) == self._model.initial
+
+    def is_written(self, op: Op) -> bool:
+        return self.value_seen(op) in self._installers
 
     def installers(self, op: Op) -> list[Op]:
         """Return the other ops that may have written the value that ``op`` saw."""

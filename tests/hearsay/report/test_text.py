@@ -90,6 +90,7 @@ def test_an_anomaly_is_named_explained_and_proven() -> None:
     assert lines == [
         "lost (Somebody 1990), found by the checker 'b':",
         "  why",
+        "  (the signature: b: lost)",
         "  These operations alone prove it:",
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
     ]
@@ -97,7 +98,7 @@ def test_an_anomaly_is_named_explained_and_proven() -> None:
 
 def test_of_many_operations_the_first_and_the_last_are_shown() -> None:
     lines = list(explanation_lines({"b": Invalid((anomaly("lost", *range(30)),))}, HISTORY))
-    shown = [line.split(":")[0].strip() for line in lines[3:]]
+    shown = [line.split(":")[0].strip() for line in lines[4:]]
     last = [f"op {index}" for index in range(20, 30)]
     assert shown == ["op 0", "op 1", "... 18 more operations, then", *last]
 

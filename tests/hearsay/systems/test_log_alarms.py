@@ -8,17 +8,18 @@ from hearsay.systems.log_alarms import Alarm, LogWatch
 from hearsay.systems.logs import LogFollower
 
 
-def test_each_pattern_is_reported_once_for_each_node(tmp_path: Path) -> None:
+def test_each_line_is_reported_once_for_each_node(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log", "n1": tmp_path / "n1.log"}
     watch = LogWatch(LogFollower(logs), ("panic:", "corrupt(ed|ion)"))
     assert list(watch.look()) == [], "there is no log yet"
     logs["n0"].write_text("started\nall is well\npan")
     assert list(watch.look()) == []
     with logs["n0"].open("a") as log:
-        log.write("ic: out of range\npanic: again\n")
+        log.write("ic: 7 is out of range\npanic: 81 is out of range\npanic: other\n")
     logs["n1"].write_text("found corruption at 12\npanic: too\n")
     assert list(watch.look()) == [
-        Alarm(node="n0", line="panic: out of range", pattern="panic:"),
+        Alarm(node="n0", line="panic: 7 is out of range", pattern="panic:"),
+        Alarm(node="n0", line="panic: other", pattern="panic:"),
         Alarm(node="n1", line="found corruption at 12", pattern="corrupt(ed|ion)"),
         Alarm(node="n1", line="panic: too", pattern="panic:"),
     ]

@@ -1,0 +1,47 @@
+"""Find the line of a log that tells why its program ended, and what is constant in a line."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from textwrap import dedent
+from typing import Final
+
+_NEAR_THE_END: Final = 5
+"""A program may log some more lines while it shuts down; an older complaint was not fatal."""
+_CHARACTERS_MAX: Final = 200
+
+_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
+_STACK_TRACE: Final = re.compile(
+    r"\s|\W*$"  # The frames of most languages are indented.
+    r"|goroutine \d|created by |runtime stack:|\[signal |exit status \d|\S+\([^()]*\)$"  # Go
+    r"|Node\.js v|stack backtrace:|note: |Crash dump is"  # Node.js, Rust, Erlang
+)
+_FATAL: Final = re.compile(r"(?i)panic(?!ked at \S+:$)|fatal|critical|assert|exception")
+_VARYING: Final = re.compile(
+    r"(?<![\w/])/[^\s'\":,)]+"  # An absolute path.
+    r"|[\w-]*\d[\w-]*"  # A number, or a word with one: n0, k17, 0x7f3a, 20ms.
+    r"|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|AM|PM)\b"
+)
+
+
+def fatal_line(lines: Sequence[str], *, may_be_any: bool = True) -> str:
+    """Return the line among a program's last ``lines`` that tells why it ended; "" if none does.
+
+    Stack traces are left out.  Of the last few other lines, it is the last one with a word like
+    "panic" or "fatal".  If none has one, it is the very last, provided that ``may_be_any``.
+    """
+    plain = dedent("\n".join(lines)).splitlines()
+    said = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
+    fatal = [line for line in said[-_NEAR_THE_END:] if _FATAL.search(line)]
+    return next(reversed(fatal or (said if may_be_any else ())), "")
+
+
+def without_numbers(line: str) -> str:
+    """Return ``line`` with "#" for what differs between runs: numbers, dates and absolute paths.
+
+    "12:00:01 n2: no entry 0x1f in /data/log" becomes "#: no entry # in #".
+    """
+    words = _VARYING.sub("#", _COLOUR.sub("", line))
+    words = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(words.split()))
+    return "".join(filter(str.isprintable, words))[:_CHARACTERS_MAX].strip()

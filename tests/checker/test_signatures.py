@@ -1,0 +1,124 @@
+"""One symptom has one signature, and different symptoms have different ones."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from hearsay.checker.linearizability.check import check
+from hearsay.checker.liveness import check_liveness
+from hearsay.checker.models.catalogue import MODELS
+from hearsay.checker.signatures import signatures
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Observations, conclude
+from hearsay.histories.cluster.event import LogAlarm, NodeDied
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.notation import parse_history
+from hearsay.histories.op import Nanos
+
+
+def symptoms(model: str, *calls: str) -> set[str]:
+    """Return the symptoms of calls that one process makes, one after another."""
+    text = "\n".join(f"0: {call} [{2 * n + 1}, {2 * n + 2}]" for n, call in enumerate(calls))
+    found = signatures({"it": check(parse_history(text), MODELS[model](None))})
+    return {name.removeprefix("it: nonlinearizable: ") for name in found}
+
+
+def buggy(bug: str, seed: int) -> list[str]:
+    """Return the calls to twenty registers that have ``bug`` in one call of ten."""
+    rng, calls = random.Random(seed), []
+    values: dict[str, list[object]] = {f"k{number}": ["nil", "nil"] for number in range(20)}
+    for number in range(1_000):
+        key, shown = rng.choice(list(values)), bug if rng.random() < 0.1 else ""
+        if rng.random() < 0.5:
+            calls.append(f"write {key} {number}")
+            values[key] += [] if shown == "lost-write" else [number]
+        else:
+            wrong = {"stale-read": values[key][-2], "value-from-nowhere": -number - 1}
+            calls.append(f"read {key} -> {wrong.get(shown, values[key][-1])}")
+    return calls
+
+
+@pytest.mark.parametrize("bug", ["stale-read", "lost-write", "value-from-nowhere"])
+def test_a_bug_of_registers_has_one_signature_with_any_seed(bug: str) -> None:
+    assert [symptoms("cas-register", *buggy(bug, seed)) for seed in range(3)] == [{bug}] * 3
+
+
+@pytest.mark.parametrize(("fault", "symptom"), [("pause", "stale-read"), ("kill", "lost-write")])
+def test_a_single_miss_is_a_loss_only_if_a_node_went_down(fault: str, symptom: str) -> None:
+    history = parse_history("0: write x 1 [1, 2]\n0: read x -> nil [5, 6]")
+    window = FaultWindow(
+        kind=fault, nodes=("n0",), began=Nanos(3), ended=Nanos(4), detail="", evidence=""
+    )
+    verdict = check(replace(history, faults=(window,)), MODELS["cas-register"](None))
+    assert signatures({"it": verdict}) == (f"it: nonlinearizable: {symptom}",)
+
+
+def test_the_first_flaw_of_a_key_does_not_hide_a_value_from_nowhere() -> None:
+    calls = (*buggy("stale-read", 0), "read k19 -> -1")
+    assert symptoms("cas-register", *calls) == {"stale-read", "value-from-nowhere"}
+
+
+@pytest.mark.parametrize(
+    ("last", "found"),
+    [
+        ("[1]", {"lost-write"}),
+        ("[1, 2]", {"stale-read"}),
+        ("[1, 9]", {"lost-write", "value-from-nowhere"}),
+    ],
+)
+def test_a_missing_element_is_lost_unless_it_comes_back(last: str, found: set[str]) -> None:
+    assert symptoms("set", "add s 1", "add s 2", "read s -> [1]", f"read s -> {last}") == found
+
+
+def test_many_anomalies_of_one_symptom_do_not_crowd_out_another() -> None:
+    found = [Anomaly("a", "wrong", symptom=name) for name in ["x"] * (SHOWN_MAX + 1) + ["y"]]
+    verdict = conclude(found, Observations(used=1, what="reads"))
+    assert signatures({"it": verdict}) == ("it: a: x", "it: a: y")
+
+
+EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
+
+
+@pytest.mark.parametrize(
+    ("status", "log", "symptom"),
+    [
+        (EXITS, "Traceback:\n  File x\nKeyError: 'k17'", "exit code 1: KeyError: '#'"),
+        (EXITS, "served k1\n/tmp/run/n0/log is damaged\n", "exit code 1: # is damaged"),
+        (f"did not start again: n2 {EXITS}", "  hello\n  no log", "exit code 1: no log"),
+        (EXITS, "Dec 27 06:01:02.5 FATAL no term 7\nbye", "exit code 1: # FATAL no term #"),
+        (
+            EXITS,
+            "\x1b[31mError: 0x1f\x1b[0m\n    at f (a.js:1)\n\nNode.js v20",
+            "exit code 1: Error: #",
+        ),
+        (
+            EXITS,
+            "thread 'main' panicked at a.rs:1:2:\nno quorum\nnote: x",
+            "exit code 1: no quorum",
+        ),
+        (
+            "ended with exit code 2",
+            "panic: hole at 12\n\ngoroutine 7 [running]:\nmain.(*Log).get(0xc01)\n\t/a.go:3",
+            "exit code 2: panic: hole at #",
+        ),
+        ("was killed by SIGABRT", "double free", "SIGABRT: double free"),
+        (SEGV, "compacting", "SIGSEGV"),
+        ("did not start again: n1 was not ready", "x", "did not start again: # was not ready"),
+    ],
+)
+def test_a_crash_is_known_by_its_exit_status_and_fatal_line(
+    status: str, log: str, symptom: str
+) -> None:
+    death = NodeDied(time=Nanos(1), node="n0", status=status, last_lines=tuple(log.splitlines()))
+    assert signatures({"it": check_liveness([death], {})}) == (f"it: unexpected death: {symptom}",)
+
+
+def test_a_log_alarm_is_known_by_its_line_without_numbers() -> None:
+    lines = ("WARN n0 lags 20ms behind 10.0.0.1:80", "WARN n2 lags 3s behind 127.0.0.1:9", "WARN x")
+    alarms = [LogAlarm(time=Nanos(1), node="n0", line=line, pattern="WARN") for line in lines]
+    assert signatures({"it": check_liveness(alarms, {})}) == (
+        "it: log alarm: WARN # lags # behind #",
+        "it: log alarm: WARN x",
+    )
