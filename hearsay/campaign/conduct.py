@@ -87,11 +87,11 @@ class CampaignWatcher(Protocol):
 
 
 def open_campaign(
-    store: Path, file: Path | None, spec: Spec, text: str, *, fresh: bool
+    store: Path, file: Path | None, spec: Spec, text: str, *, resume: bool = False
 ) -> tuple[CampaignDirectory, CampaignRecord]:
-    """Open an unfinished campaign if its files and the tested code are unchanged, or create one.
+    """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
 
-    If ``fresh`` is set, always create a new one.
+    Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
 
     Raises:
         BadInput: The file of known failures, or an option of runs that are drawn, is wrong.
@@ -112,7 +112,7 @@ def open_campaign(
     )
     try:
         RunStore(store).make_folder(folder)
-        if not fresh and (found := _unfinished(folder, record)) is not None:
+        if resume and (found := _unfinished(folder, record)) is not None:
             return found
         directory = CampaignDirectory(make_unique(folder, now.strftime("%Y%m%dT%H%M%SZ")))
     except OSError as error:
@@ -144,7 +144,7 @@ class Conductor:
         self._overheads: list[float] = []
         """The seconds that each drawn run took beyond what was expected."""
         self._skipped = False
-        self._urgent_findings: set[str] = set()
+        self._urgent_signatures: set[str] = set()
         self._slowest = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
         for ran in self.findings.ran.values():
@@ -241,8 +241,8 @@ class Conductor:
         if self._fits(self._kept_back()):
             return None
         for item in self._to_look_into(self.groups()):
-            if isinstance(item, Shrink) and item.finding not in self._urgent_findings:
-                self._urgent_findings.add(item.finding)
+            if isinstance(item, Shrink) and item.signature not in self._urgent_signatures:
+                self._urgent_signatures.add(item.signature)
                 return item
         return None
 
@@ -251,7 +251,7 @@ class Conductor:
         chosen = to_shrink(groups, self.spec.budget.groups)
         jobs = max(1, min(self._workers.count, default_jobs()) // max(1, len(chosen)))
         items: list[Item] = [
-            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run, jobs=jobs)
+            Shrink(task=tasks[ran.task], signature=ran.found[0], run=ran.run, jobs=jobs)
             for ran in chosen
         ]
         items += [

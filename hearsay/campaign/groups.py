@@ -1,8 +1,6 @@
-"""Group failed runs by their likely cause. This module does no I/O.
+"""Group failed runs by their signature. This module does no I/O.
 
-The simplest run of each group is shrunk, which shows the kinds of faults that its failure needs.
-Another run joins the group if it suffered all those kinds, and if it has the same finding (checker
-and kind of anomaly). A run that fits no group starts a new one.
+A run with several signatures goes by the first: the later ones are often its consequences.
 """
 
 from __future__ import annotations
@@ -14,36 +12,14 @@ from hearsay.campaign.records import Findings, Ran, RanAgain, Shrunk
 from hearsay.campaign.task import Task
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Signature:
-    """The way in which a run failed, and the faults that made it fail.
-
-    Attributes:
-        finding: The checker and the kind of anomaly, as "checker: kind"; or the verdict and its
-            cause if no violation was proven.
-        shape: The kinds of faults that are enough to reproduce the failure, in order of time;
-            ``None`` if that is unknown.
-    """
-
-    finding: str
-    shape: tuple[str, ...] | None
-
-    def __str__(self) -> str:
-        if self.shape is None:
-            return self.finding
-        if not self.shape:
-            return f"{self.finding}, without any fault"
-        return f"{self.finding}, after {' → '.join(self.shape)}"
-
-
 @dataclass(slots=True, kw_only=True)
 class Group:
-    """Failed runs that probably have the same cause: the same anomaly, after the same faults.
+    """Failed runs with the same signature; the first member is the one that is shrunk.
 
-    The first member is the one that is shrunk and run again.
+    If no violation was proven, ``signature`` is the verdict and its cause.
     """
 
-    finding: str
+    signature: str
     members: list[Ran] = field(default_factory=list)
     shrunk: Shrunk | None = None
     again: list[RanAgain] = field(default_factory=list)
@@ -53,11 +29,9 @@ class Group:
         return self.members[0]
 
     @property
-    def signature(self) -> Signature:
-        known = self.shrunk is not None and not self.shrunk.problem
-        return Signature(
-            finding=self.finding, shape=self.shrunk.shape if known and self.shrunk else None
-        )
+    def shape(self) -> tuple[str, ...] | None:
+        """Return the kinds of faults that the shrunk run has, or ``None`` if there is none."""
+        return None if self.shrunk is None or self.shrunk.problem else self.shrunk.shape
 
     @property
     def proven(self) -> bool:
@@ -67,56 +41,30 @@ class Group:
     @property
     def failed_again(self) -> int:
         """Return how many of the repeated runs failed in the same way."""
-        return sum(self.finding in one.found for one in self.again)
-
-    def takes(self, failure: Ran) -> bool:
-        """Return whether a failed run with this group's kind of anomaly belongs to the group.
-
-        Shrinking the group's first run shows which kinds of faults cause its failure. Another run
-        belongs here if it suffered all those kinds. Before that shrinking, every run is accepted.
-        """
-        if not self.proven or self.shrunk is None:
-            return True
-        if self.shrunk.problem:
-            needed: Iterable[str] = self.first.faults
-        else:
-            needed = self.shrunk.shape
-        return frozenset(needed) <= frozenset(failure.faults)
+        return sum(self.signature in one.found for one in self.again)
 
 
 def group_findings(findings: Findings) -> list[Group]:
     """Group all failed runs: proven violations first, then shrunk ones, then the largest groups."""
-    groups: dict[str, list[Group]] = {}
+    groups: dict[str, Group] = {}
     failures = [ran for ran in findings.ran.values() if ran.has_failed]
     for failure in sorted(failures, key=lambda ran: _best_first(ran, findings)):
-        finding = finding_of(failure)
-        there = groups.setdefault(finding, [])
-        group = next((one for one in there if one.takes(failure)), None)
-        if group is None:
-            group = Group(finding=finding, shrunk=findings.shrunk.get(failure.task))
-            there.append(group)
+        signature = _signature_of(failure)
+        new = Group(signature=signature, shrunk=findings.shrunk.get(failure.task))
+        group = groups.setdefault(signature, new)
         group.members.append(failure)
         group.again += findings.again.get(failure.task, [])
-    merged = [group for there in groups.values() for group in _merged(there)]
     return sorted(
-        merged,
-        key=lambda it: (not it.proven, it.signature.shape is None, -len(it.members), it.finding),
+        groups.values(),
+        key=lambda it: (not it.proven, it.shape is None, -len(it.members), it.signature),
     )
 
 
 def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
-    """Return the failed runs to shrink next, at most one for each checker and kind of anomaly.
-
-    One at a time saves work. If a run with a stale read turns out to need only a partition, then
-    all runs with a stale read and a partition count as the same failure, and need not be shrunk.
-    """
+    """Return the failed runs to shrink next: one of each group, until ``groups_max`` are shrunk."""
     proven = [group for group in groups if group.proven]
-    room = groups_max - sum(group.shrunk is not None for group in proven)
-    waiting: dict[str, Ran] = {}
-    for group in proven:
-        if group.shrunk is None:
-            waiting.setdefault(group.finding, group.first)
-    return list(waiting.values())[: max(room, 0)]
+    waiting = [group.first for group in proven if group.shrunk is None]
+    return waiting[: max(groups_max - (len(proven) - len(waiting)), 0)]
 
 
 def to_run_again(
@@ -140,8 +88,7 @@ def to_run_again(
     return chosen
 
 
-def finding_of(failure: Ran) -> str:
-    """Return the label by which a failure is grouped before it is shrunk."""
+def _signature_of(failure: Ran) -> str:
     if failure.found:
         return failure.found[0]
     # Drop the end of "Inconclusive: time limit: 60 s", since its numbers differ from run to run.
@@ -153,18 +100,3 @@ def finding_of(failure: Ran) -> str:
 def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:
     """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
     return failure.task not in findings.shrunk, len(failure.faults), failure.task
-
-
-def _merged(groups: list[Group]) -> list[Group]:
-    """Merge groups that have the same finding and, after shrinking, need the same faults."""
-    found: dict[Signature, Group] = {}
-    alone: list[Group] = []
-    for group in groups:
-        if group.signature.shape is None:
-            alone.append(group)
-        elif (same := found.get(group.signature)) is not None:
-            same.members.extend(group.members)
-            same.again.extend(group.again)
-        else:
-            found[group.signature] = group
-    return [*found.values(), *alone]

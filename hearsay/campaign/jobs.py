@@ -62,14 +62,14 @@ class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Shrink(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
+    """A job for a campaign worker: shrink a failed run, keeping its ``signature``.
 
     ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
     has left, or ``None`` if it has no limit.  ``jobs`` is the number of live trials at a time.
     """
 
     task: Task
-    finding: str
+    signature: str
     run: str
     seconds: float | None = None
     jobs: int = 1

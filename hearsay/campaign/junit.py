@@ -72,7 +72,8 @@ def _case(summary: Summary, task: Task, ran: Ran | None) -> ET.Element:
         said = "; ".join(f"known failure ({one.finding}): {one.reason}" for one in known)
         ET.SubElement(case, "skipped", message=visible(said))
     elif ran.verdict not in CODES:
-        ET.SubElement(case, "skipped", message=visible(ran.sentence))
+        kept = f" (run: {ran.run})" if ran.run else ""
+        ET.SubElement(case, "skipped", message=visible(ran.sentence + kept))
     elif ran.verdict in _TAGS:
         kind = visible(ran.found[0] if ran.found else ran.verdict)
         said = visible(ran.sentence)

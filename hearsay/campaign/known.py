@@ -3,37 +3,38 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
-from typing import Final
 
 from msgspec import Struct
 
 from hearsay.campaign.task import Task
+from hearsay.checker.signatures import signature_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, variants_of
+from hearsay.nemesis.kinds import (
+    FAULT_KINDS,
+    SAMPLE_NODES,
+    faults_of,
+    kinds_that_inject,
+    variants_of,
+)
 from hearsay.runs.options import RunOptions
 from hearsay.runs.toml_file import TomlFile
 from hearsay.system_under_test.conditions import Cut, name_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 
-_INJECTS: Final = {
-    kind: tuple(map(kind_of, faults_of(variants_of(kind, SAMPLE_NODES)))) for kind in FAULT_KINDS
-}
-"""For each kind of ``--faults``, the names that its faults have in journals."""
-
 
 class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A ``[[known]]`` table: one kind of anomaly that is expected, perhaps only in some runs.
+    """A ``[[known]]`` table: a failure that is expected, perhaps only in some runs.
 
     Attributes:
-        finding: The anomaly, as "CHECKER: KIND".
+        signature: The failure's signature; required unless there is a finding.
+        finding: "CHECKER: KIND"; without a signature, it matches all symptoms of that kind.
         reason: Why it is accepted, such as a link to the bug report.
         workload: Only in runs of this workload.
         faults: Only in runs in which all these kinds of faults were injected.
@@ -43,7 +44,8 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         option: Only in runs that set these options of the workload.
     """
 
-    finding: str
+    signature: str = ""
+    finding: str = ""
     reason: str
     workload: str | None = None
     faults: tuple[str, ...] = ()
@@ -51,6 +53,11 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     nodes: int | None = None
     set: dict[str, str | int | float | bool] = {}
     option: dict[str, str | int | float | bool] = {}
+
+    def names(self, signature: str) -> bool:
+        """Return whether this entry is about the failure with that signature."""
+        is_of_kind = not self.finding or f"{signature}: ".startswith(f"{self.finding}: ")
+        return is_of_kind and self.signature in ("", signature)
 
     def applies_to(self, options: RunOptions, faults: Collection[str]) -> bool:
         """Return whether a run meets all conditions; ``faults`` were injected, by its journal.
@@ -86,17 +93,16 @@ def read_known(
     """
     file = TomlFile(path)
     entries = file.decode(_File).known
+    stock = faults_of([it for kind in FAULT_KINDS for it in variants_of(kind, SAMPLE_NODES)])
     possible = {
         "workload": dict.fromkeys(chain(workloads, WORKLOADS, PEERS)),
-        "faults": dict.fromkeys(chain(faults, _INJECTS, *_INJECTS.values(), [name_of(Cut())])),
+        "faults": dict.fromkeys(chain(faults, FAULT_KINDS, map(kind_of, stock), [name_of(Cut())])),
     }
     for number, entry in enumerate(entries):
-        # The heading of a failure in a summary also tells its faults.
-        if not all(entry.finding.partition(": ")) or re.search(", (after|without) ", entry.finding):
-            problem = (
-                f"{entry.finding!r} is not of the form 'CHECKER: KIND'; copy a summary's entry"
-            )
-            raise file.wrong(("known", number, "finding"), problem)
+        field = "finding" if entry.finding and not entry.signature else "signature"
+        if not all((text := getattr(entry, field)).partition(": ")):
+            problem = f"{text!r} does not begin with 'CHECKER: KIND'; copy a summary's entry"
+            raise file.wrong(("known", number, field), problem)
         if not entry.reason.strip():
             raise file.wrong(("known", number, "reason"), "is empty; say why this is accepted")
         named = [("workload", entry.workload), *(("faults", kind) for kind in entry.faults)]
@@ -106,12 +112,14 @@ def read_known(
     return entries
 
 
-def without(verdicts: Mapping[str, Verdict], findings: Collection[str]) -> dict[str, Invalid]:
-    """Return the invalid ones of ``verdicts``, less the anomalies that ``findings`` name."""
+def without(verdicts: Mapping[str, Verdict], signatures: Collection[str]) -> dict[str, Invalid]:
+    """Return the invalid ones of ``verdicts``, less the anomalies with these ``signatures``."""
     left: dict[str, Invalid] = {}
     for name, verdict in verdicts.items():
         if isinstance(verdict, Invalid):
-            new = tuple(one for one in verdict.anomalies if f"{name}: {one.kind}" not in findings)
+            new = tuple(
+                one for one in verdict.anomalies if str(signature_of(name, one)) not in signatures
+            )
             if new == verdict.anomalies:
                 left[name] = verdict
             elif new:  # The counts of the whole may be about the other anomalies.
@@ -120,14 +128,14 @@ def without(verdicts: Mapping[str, Verdict], findings: Collection[str]) -> dict[
 
 
 def entries_for(failures: Iterable[tuple[str, Task, Collection[str]]]) -> list[str]:
-    """Return the lines that list each (finding, run, faults) as known, and no more than these.
+    """Return the lines that list each (signature, run, faults) as known, and no more than these.
 
     The reason is left for the user to give.
     """
     listed: list[tuple[dict[str, str], set[str]]] = []
-    for finding, task, faults in sorted(failures, key=lambda it: len(it[2])):
+    for signature, task, faults in sorted(failures, key=lambda it: len(it[2])):
         system, workload = Path(task.given.get("system", "")).name, task.given.get("workload", "")
-        fields = {"finding": finding, "system": system, "workload": workload}
+        fields = {"signature": signature, "system": system, "workload": workload}
         if not any(other == fields and fewer.issubset(faults) for other, fewer in listed):
             listed.append((fields, set(faults)))
     lines: list[str] = []
@@ -140,8 +148,8 @@ def entries_for(failures: Iterable[tuple[str, Task, Collection[str]]]) -> list[s
 
 def _names_of(fault: str, asked: Collection[str]) -> Iterator[str]:
     """Yield the names of an injected ``fault``, in a run that was ``asked`` for these kinds."""
-    kinds = [kind for kind, names in _INJECTS.items() if fault in names]
-    yield from (fault, *kinds[:1])  # The first kind is the plain one: "power", not "outage".
+    kinds = kinds_that_inject(fault)
+    yield from (fault, *kinds[:1])
     # A journal does not tell an outage's kill from another, so it counts only if it must be one.
     if len(sources := {fault, *kinds}.intersection(asked)) == 1:
         yield from sources

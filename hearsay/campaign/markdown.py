@@ -86,6 +86,7 @@ def _known(summary: Summary) -> Iterator[str]:
             for one in summary.known
         )
         yield "\n".join(_bounded(lines))
+        yield from _bounded(map(_code, wording.warnings(summary)))
 
 
 def _covered(summary: Summary) -> Iterator[str]:

@@ -41,14 +41,14 @@ apart, and only too many of them make the campaign inconclusive.
 """
 
 DISTURBED: Final = "disturbed"
-"""The verdict of an inconclusive run whose options the campaign has drawn.
+"""The verdict of an inconclusive run with faults, whose options the campaign has drawn.
 
 Nobody asked for that very run, and a harsh mix of faults leaves little to judge even in a healthy
-system.  So these are counted apart, too.
+system.  So these are reported and kept, but counted apart, too.
 """
 
 KNOWN: Final = "known"
-"""The verdict of an invalid run, all of whose kinds of anomalies the user has listed as known."""
+"""The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""
 
 
 class Ran(Struct, frozen=True, kw_only=True, tag=True):
@@ -58,15 +58,16 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         verdict: "valid", "invalid", "inconclusive", ``KNOWN``, ``UNHARMED``, ``DISTURBED``, or
             "environment" if it could not be run.
         sentence: The verdict as a sentence.
-        found: "checker: kind" for each kind of anomaly that is not known, in order of appearance.
+        found: The signatures that are not known, in order of appearance.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
-        effective: Those of ``faults`` that are known to have taken effect.
+        effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         is_bad_input: True if it could not be run for a mistake in the user's code or options.
         at: The age of the campaign in seconds when this result came.
         evidence: The first lines of the proof of ``found``.
         known: The indexes of the known failures that the run showed.
+        excused: The signatures that they match.
     """
 
     task: int
@@ -81,6 +82,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     at: float = 0.0
     evidence: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
+    excused: tuple[str, ...] = ()
 
     @property
     def key(self) -> tuple[str, int, int]:
@@ -88,7 +90,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def has_failed(self) -> bool:
-        return self.verdict not in {"valid", KNOWN, UNHARMED, DISTURBED}
+        return self.verdict not in {"valid", KNOWN, UNHARMED}
 
     @property
     def is_judged(self) -> bool:
@@ -301,7 +303,9 @@ class CampaignDirectory:
             BadInput: Another line is malformed, or the file is a link.
         """
         if self.records.is_symlink():
-            raise BadInput(f"{self.records}: is a link; use --fresh to start the campaign anew")
+            raise BadInput(
+                f"{self.records}: is a link; leave out --resume to start the campaign anew"
+            )
         findings = Findings()
         try:
             data = self.records.read_bytes()

@@ -26,7 +26,7 @@ def write_tests(
     """
     written = {}
     for group in (group for group in groups if group.proven):
-        words = re.findall("[a-z0-9]+", str(group.signature).lower().partition(": ")[2])
+        words = re.findall("[a-z0-9]+", group.signature.lower().partition(": ")[2])
         # The start time keeps the tests of different nights apart.
         unique = f"{directory.path.name.replace('-', '_').lower()}_{group.first.task}"
         stem = f"test_{'_'.join(words)[:60]}_{unique}"
@@ -55,4 +55,4 @@ def _files(store: Path, group: Group, stem: str, repository: str) -> dict[str, s
     else:
         failures, trials = shrunk.failures, shrunk.trials
     tally = TrialCounts(failures=failures, passes=trials - failures)
-    return {f"{stem}.py": portable_test(run, group.finding, tally, Path(repository).resolve())}
+    return {f"{stem}.py": portable_test(run, group.signature, tally, Path(repository).resolve())}

@@ -62,8 +62,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     """Failures with the same signature.
 
     Attributes:
-        signature: The way in which they failed, in words.
-        finding: The checker and the kind of anomaly, as "checker: kind".
+        signature: Their signature; or the verdict and its cause if no violation was proven.
         shape: The kinds of faults that are enough to reproduce the failure, in order of time;
             ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
@@ -79,7 +78,6 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     """
 
     signature: str
-    finding: str
     verdict: str
     shape: tuple[str, ...] | None
     size: int
@@ -96,12 +94,17 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
 
 
 class KnownSummary(Struct, frozen=True, kw_only=True):
-    """A known failure, the number of runs that showed it, and the first of them in the store."""
+    """A known failure, the number of runs that showed it, and the first of them in the store.
+
+    ``finding`` is the entry's signature, unless it has none.  Then ``matched`` lists the
+    signatures that it has excused.
+    """
 
     finding: str
     reason: str
     size: int
     run: str
+    matched: tuple[str, ...] | None = None
 
 
 class CanarySummary(Struct, frozen=True, kw_only=True):
@@ -308,9 +311,14 @@ def _counts(ran: Iterable[Ran]) -> dict[str, int]:
 
 def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]:
     for number, entry in enumerate(record.known):
-        runs = [ran.run for ran in findings.ran.values() if number in ran.known]
+        runs = [ran for ran in findings.ran.values() if number in ran.known]
+        excused = {name: None for ran in runs for name in ran.excused if entry.names(name)}
         yield KnownSummary(
-            finding=entry.finding, reason=entry.reason, size=len(runs), run=next(iter(runs), "")
+            finding=entry.signature or entry.finding,
+            reason=entry.reason,
+            size=len(runs),
+            run=runs[0].run if runs else "",
+            matched=None if entry.signature else tuple(excused),
         )
 
 
@@ -321,10 +329,9 @@ def _group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> Fai
     else:
         not_shrunk = shrunk.problem
     return FailureGroup(
-        signature=str(group.signature),
-        finding=group.finding,
+        signature=group.signature,
         verdict=group.first.verdict,
-        shape=group.signature.shape,
+        shape=group.shape,
         size=len(group.members),
         members=tuple(_failure(ran, tasks[ran.task]) for ran in group.members[:MEMBERS_MAX]),
         failed_again=group.failed_again,
@@ -340,14 +347,14 @@ def _group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> Fai
 
 
 def _causes(group: Group, tasks: Sequence[Task]) -> Iterator[tuple[str, Task, Collection[str]]]:
-    """Yield each finding of each run, with the faults that it needs or else with all it had."""
-    shape = group.signature.shape
+    """Yield each signature of each run, with the faults that it needs or else with all it had."""
+    shape = group.shape
     for ran in group.members:
-        for finding in ran.found:
-            if shape is not None and finding == group.finding and set(shape) <= set(ran.faults):
-                yield finding, tasks[ran.task], set(shape)
+        for signature in ran.found:
+            if shape is not None and signature == group.signature and set(shape) <= set(ran.faults):
+                yield signature, tasks[ran.task], set(shape)
             else:
-                yield finding, tasks[ran.task], ran.faults
+                yield signature, tasks[ran.task], ran.faults
 
 
 def _beginning_of(story: tuple[str, ...]) -> tuple[str, ...]:

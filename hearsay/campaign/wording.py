@@ -87,6 +87,16 @@ def sightings(known: KnownSummary) -> str:
     return f"seen in {format_count(known.size, 'run')}" if known.size else "not seen this time"
 
 
+def warnings(summary: Summary) -> list[str]:
+    """Return a warning for each known failure without a signature."""
+    return [
+        f"warning: the known failure {known.finding!r} has no signature, so it may hide other bugs"
+        + "".join(f"; it matched signature = {name!r}" for name in known.matched)
+        for known in summary.known
+        if known.matched is not None
+    ]
+
+
 def where_to_list(summary: Summary) -> str:
     """Say where the entry for a new failure belongs."""
     file = summary.known_file or 'a file that a campaign file names with known = "FILE"'
@@ -105,7 +115,7 @@ def ending(summary: Summary) -> str:
             return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:
             rest = "" if summary.coverage else f" with {left} runs left"
-            return f"Interrupted{rest}; run the same command again to resume."
+            return f"Interrupted{rest}; to go on, repeat the command with --resume."
         case _:
             assert_never(summary.ending)
 

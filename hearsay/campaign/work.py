@@ -29,7 +29,8 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, simulator_of
 from hearsay.campaign.task import Task
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, by_time, combine
+from hearsay.checker.signatures import signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, by_time, combine
 from hearsay.errors import BadInput, EnvironmentFailure, HearsayError
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
@@ -48,12 +49,6 @@ from hearsay.wall_clock import RunClock
 
 CANARY_RUNS_MAX: Final = 50
 EVIDENCE_LINES_MAX: Final = 24
-
-_UNFINISHED: Final = {
-    Cause.TIME_LIMIT: "inconclusive",
-    Cause.MEMORY_LIMIT: "inconclusive",
-    Cause.CHECKER_CRASHED: "environment",
-}
 
 
 def perform(place: WorkerSettings, item: Item) -> Record:
@@ -159,6 +154,8 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
 
 def _word(done: JudgedRun) -> str:
     """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
+    if done.is_unharmed:
+        return UNHARMED
     return "environment" if done.exit_code is ExitCode.ENVIRONMENT else done.word
 
 
@@ -166,7 +163,7 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     done = _do(place, task)
     ran = Ran(
         task=task.number,
-        verdict=UNHARMED if done.is_unharmed else _word(done),
+        verdict=_word(done),
         sentence=done.sentence,
         found=(),
         faults=done.faults,
@@ -176,28 +173,39 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     )
     if ran.verdict == "invalid":
         ran = with_findings(ran, done, place.known)
-    if ran.verdict == "inconclusive" and task.is_drawn:
+    if ran.verdict == "inconclusive" and task.is_drawn and ran.faults:
         ran = structs.replace(ran, verdict=DISTURBED)
-    if ran.verdict in {UNHARMED, DISTURBED} and done.directory and place.keep != "all":
+    if ran.verdict == UNHARMED and done.directory and place.keep != "all":
         _store(place).forget(done.directory)
         ran = structs.replace(ran, run="")
     return ran
 
 
 def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) -> Ran:
-    """Add what is new in an invalid run to its record; if nothing is, it becomes ``KNOWN``."""
-    found = anomalies(done.verdicts)
-    known = {
-        number: entry.finding
+    """Add what is new in an invalid run to its record.
+
+    If nothing is, the run becomes ``KNOWN``, unless some check could not decide.
+    """
+    matches = [
+        (number, signature)
         for number, entry in enumerate(entries)
-        if entry.finding in found and entry.applies_to(done.options, done.faults)
-    }
-    if not (new := without(done.verdicts, known.values())):
-        # A check that did not finish might have found something new.
-        for one in done.verdicts.values():
-            if isinstance(one, Inconclusive) and (verdict := _UNFINISHED.get(one.cause)):
-                return structs.replace(ran, verdict=verdict, sentence=sentence(one))
-        return structs.replace(ran, verdict=KNOWN, known=tuple(known))
+        for signature in done.signatures
+        if entry.names(signature) and entry.applies_to(done.options, done.faults)
+    ]
+    excused = tuple(dict.fromkeys(signature for _, signature in matches))
+    ran = structs.replace(ran, known=tuple(dict(matches)), excused=excused)
+    if not (new := without(done.verdicts, ran.excused)):
+        undecided = {
+            name: verdict
+            for name, one in done.verdicts.items()
+            if isinstance(
+                verdict := one.undecided if isinstance(one, Invalid) else one, Inconclusive
+            )
+        }
+        if not undecided:
+            return structs.replace(ran, verdict=KNOWN)
+        rest = replace(done, verdicts=undecided)
+        return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence)
     firsts = {name: _first_of_each_kind(verdict) for name, verdict in new.items()}
     lines = [shorten(line, 400) for line in explanation_lines(firsts, done.history)]
     if len(lines) > EVIDENCE_LINES_MAX:
@@ -205,21 +213,25 @@ def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) ->
     return structs.replace(
         ran,
         sentence=sentence(combine(new.values())),
-        found=anomalies(new),
+        found=signatures(new),
         evidence=tuple(lines),
-        known=tuple(known),
     )
 
 
 def _first_of_each_kind(verdict: Invalid) -> Invalid:
-    firsts = {one.kind: one for one in sorted(verdict.anomalies, key=by_time)[::-1]}
+    firsts = {(one.kind, one.symptom): one for one in sorted(verdict.anomalies, key=by_time)[::-1]}
     return Invalid(anomalies=tuple(firsts.values()))
 
 
 def _effective(done: JudgedRun) -> tuple[str, ...]:
-    proven = {it.fault for it in done.events if isinstance(it, FaultEnded) and it.effect}
+    """Return the kinds of the faults that took effect, or that may have broken the run.
+
+    A fault proves its effect when it is undone, which fails if its node does not come back.
+    """
+    effects = {it.fault: it.effect for it in done.events if isinstance(it, FaultEnded)}
     began = (it for it in done.events if isinstance(it, FaultBegan))
-    return tuple(sorted({it.kind for it in began if it.fault in proven}))
+    counted = (True, None) if done.anomalies else (True,)
+    return tuple(sorted({it.kind for it in began if effects.get(it.fault) in counted}))
 
 
 def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
@@ -227,7 +239,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
         task=item.task.number,
         attempt=item.attempt,
         verdict=_word(done),
-        found=anomalies(done.verdicts),
+        found=done.signatures,
         run=_name(done.directory),
         seconds=_seconds(clock),
     )
@@ -257,7 +269,7 @@ def _shrink_live(place: WorkerSettings, item: Shrink, seconds: float) -> SmallRu
     found = shrink_live(
         _store(place),
         RunDirectory(Path(place.store) / item.run),
-        anomaly=item.finding,
+        anomaly=item.signature,
         seconds=seconds,
         jobs=item.jobs,
         campaign=place.campaign,

@@ -12,6 +12,7 @@ from hearsay.campaign.jobs import Shrink, WorkerSettings
 from hearsay.campaign.simulator import Simulator, SmallRun
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
+from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.analysis import analyze
@@ -31,7 +32,6 @@ from hearsay.library.judged_run import JudgedRun
 from hearsay.report.from_run import store_verdict
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import deadline_after, spent_after
 
@@ -68,8 +68,10 @@ class RaftSimulator(Simulator):
         spent = spent_after(place.budget.shrink_seconds)
         is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
         for plan in _similar_plans(place, item):
-            if item.finding in anomalies(simulate(plan).verdicts(judging())):
-                found = shrink_to_regression(plan, judging, lambda: spent() or is_late())
+            if item.signature in signatures(simulate(plan).verdicts(judging())):
+                found = shrink_to_regression(
+                    plan, judging, lambda: spent() or is_late(), item.signature
+                )
                 return _store(place, item, found) if found else "no smaller run was found in time"
         if item.task.live:
             return f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"

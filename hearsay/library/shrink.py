@@ -27,9 +27,11 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
+from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.kinds import kinds_that_inject
 from hearsay.operating_system import cores
-from hearsay.runs.options import RunOptions
+from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.shrinking.failure import stored_verdicts, symptom_of, wanted_anomalies
@@ -57,7 +59,7 @@ class ShrinkResult:
     """The state of a shrinking, and at last its result.
 
     Attributes:
-        anomaly: The anomaly that is kept, as "CHECKER: KIND".
+        anomaly: The signature that is kept.
         best: The smallest candidate that fails; ``None`` if no trial has failed.
         run: A stored run of ``best`` that failed, with ``schedule.toml`` and ``test_shrunk.py``.
         tally: The trials of ``best``: fresh ones if ``is_measured``, else those of the search.
@@ -98,7 +100,7 @@ def shrink_live(
     Ctrl-C ends the search and returns its result.  No other trial stays in the store.
 
     Args:
-        anomaly: The anomaly to keep, as "CHECKER: KIND"; by default the run's first.
+        anomaly: The signature to keep; by default the run's first.
         seconds: The budget, on the clock.  With one job, a slow last trial may overrun it.
         jobs: The number of trials at a time; 0 chooses it.  One job forks no worker.
         campaign: The campaign that the result belongs to.
@@ -113,7 +115,7 @@ def shrink_live(
     system, options, original = _original(run)
     symptom = symptom_of(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
-    search = LiveSearch(original, symptom, partial(_is_possible, system, options))
+    search = LiveSearch(original, symptom, partial(_is_possible, system, options, original))
     jobs = jobs or default_jobs()
     if overrides(system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
@@ -320,16 +322,31 @@ def _lost(trial: LiveTrial, why: str) -> _Outcome:
     return _Outcome(trouble=f"trial {trial.number}: {why.partition(', while')[0]}")
 
 
-def _is_possible(system: System, original: RunOptions, candidate: Candidate) -> bool:
-    """Return whether the system can have that many nodes, and suffer these faults."""
-    if candidate.nodes != original.nodes and (system.roles or overrides(system, "address")):
+def _is_possible(
+    system: System, options: RunOptions, original: Candidate, candidate: Candidate
+) -> bool:
+    """Return whether the system declares the size and the faults that ``original`` did not have.
+
+    Beyond its guarantee a system may show the same symptom, but for another reason.
+    """
+    sizes = (system.default_nodes or OPTIONS["nodes"].default, *system.cluster_sizes)
+    is_fixed = system.roles or overrides(system, "address")
+    if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
+        return False
+    if not all(map(system.tolerates, _kinds(candidate) - _kinds(original))):
         return False
     try:
-        check_fits(candidate.schedule, node_names(options_of(original, candidate)))
+        check_fits(candidate.schedule, node_names(options_of(options, candidate)))
         catalogue_of(system).check(candidate.schedule)
     except MalformedSchedule:
         return False
     return True
+
+
+def _kinds(candidate: Candidate) -> set[str]:
+    """Return the kinds of a candidate's stock faults, as ``--faults`` names them."""
+    injected = (kind_of(step.fault) for step in candidate.steps)
+    return {kind for fault in injected for kind in kinds_that_inject(fault)[:1]}
 
 
 @contextmanager

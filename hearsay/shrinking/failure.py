@@ -6,13 +6,14 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.checker.signatures import by_signature, signatures
+from hearsay.checker.verdict import Verdict
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import MAIN_PHASE, Event, FaultBegan, Invoked, Note
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.spelling import not_one_of
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.verdict_file import anomalies, read_verdicts
+from hearsay.runs.verdict_file import read_verdicts
 from hearsay.shrinking.candidate import Symptom
 from hearsay.system_under_test.names import MS
 
@@ -27,12 +28,12 @@ def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
 def wanted_anomalies(
     run: RunDirectory, verdicts: Mapping[str, Verdict], anomaly: str | None
 ) -> tuple[str, ...]:
-    """Return the anomalies to keep, as "CHECKER: KIND": the one asked for, or all in their order.
+    """Return the signatures to keep: the one asked for, or all in their order.
 
     Raises:
         BadInput: The run shows no anomaly, or not that one.
     """
-    found = anomalies(verdicts)
+    found = signatures(verdicts)
     if not found:
         raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
     if anomaly is not None and anomaly not in found:
@@ -43,14 +44,8 @@ def wanted_anomalies(
 def symptom_of(
     anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
 ) -> Symptom | None:
-    """Return when a run first showed ``anomaly`` ("CHECKER: KIND"); ``None`` if it did not."""
-    found = [
-        one
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Invalid)
-        for one in verdict.anomalies
-        if f"{name}: {one.kind}" == anomaly
-    ]
+    """Return when a run first showed the signature ``anomaly``; ``None`` if it did not."""
+    found = {str(name): some for name, some in by_signature(verdicts).items()}.get(anomaly)
     if not found:
         return None
     first = min(found, key=lambda one: one.until or one.at or FOREVER)

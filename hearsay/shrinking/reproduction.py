@@ -84,7 +84,7 @@ def pytest_file(
     schedule = (
         toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
     )
-    name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2]).strip("_")
+    name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2])[:60].strip("_")
     here = f", Path({_literal(str(folder))})" if stays else ""
     return f'''"""Written by ``hearsay shrink``: this test fails for as long as the bug exists."""
 
@@ -92,7 +92,7 @@ from pathlib import Path
 
 import hearsay
 
-ANOMALY = {_literal(anomaly)}
+SIGNATURE = {_literal(anomaly)}
 RUNS = {runs}  # It showed in {tally.failures} of {format_count(tally.judged, "run")}.
 OPTIONS = dict(
 {keywords})
@@ -113,9 +113,10 @@ def test_no_{name}_anomaly(tmp_path, monkeypatch):
     runs = []
     for _ in range(RUNS):
         run = hearsay.run(schedule=schedule, store=tmp_path, **OPTIONS)
-        assert not run.anomalies, run
+        assert SIGNATURE not in run.signatures, run
+        assert not run.anomalies, f"it fails in another way now: {{run}}"
         runs.append(run)
-    assert any(runs), f"no run was conclusive, so {{ANOMALY}} may still be there: {{runs[-1]}}"
+    assert any(runs), f"no run was conclusive, so {{SIGNATURE}} may still be there: {{runs[-1]}}"
 '''
 
 

@@ -16,10 +16,8 @@ from hearsay.nemesis.fault import (
     DriftClock,
     Fault,
     Halves,
-    Impair,
     Isolate,
     Kill,
-    LoseDisk,
     LosePower,
     LossyLinks,
     OneWay,
@@ -30,14 +28,11 @@ from hearsay.nemesis.fault import (
     SlowLinks,
     StrobeClock,
     TearLog,
-    Terminate,
 )
 from hearsay.nemesis.faults.damage import DamageFault
-from hearsay.nemesis.faults.network import CUT, Partition
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Named, Target
 from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import RpcFault
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, SECOND
 
@@ -102,7 +97,7 @@ def retarget(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
     """Return the same fault with ``aim`` applied to its targets."""
     match fault:
         case OneWay(source=source, dest=dest):
-            return OneWay(aim(source), aim(dest))
+            return replace(fault, source=aim(source), dest=aim(dest))
         case _ if hasattr(fault, "target"):
             aimed: Fault = replace(fault, target=aim(fault.target))
             return aimed
@@ -111,35 +106,31 @@ def retarget(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
 
 
 def simpler_faults(fault: Fault) -> Iterator[Fault]:
-    """Yield faults that do less or are easier to describe, the simplest first."""
+    """Yield faults that do a part of what ``fault`` does, or the same with rounder numbers.
+
+    The simplest comes first.  None is harsher or of another manner, as a cut is for a slow link:
+    that might cause the same symptom by another bug.
+    """
     match fault:
         case LosePower(target=target, torn=torn):
             yield Kill(target)
             if torn:
                 yield LosePower(target)
-        case Terminate(target=target) | TearLog(target=target):
+        case TearLog(target=target) | DamageFault(target=target):
             yield Kill(target)
         case ReplaceNode(target=target):
             yield Kill(target)
-            yield LoseDisk(target)
             yield RemoveNode(target)
-        case DamageFault(target=target):
-            yield Kill(target)
-            yield LosePower(target)
         case CrashAt(target=target, moment=moment, count=count, files=files):
             yield Kill(target)
             if count > 1:
                 yield CrashAt(target, moment, 1, files)
                 yield CrashAt(target, moment, count // 2, files)
             if moment is Moment.ANY:
-                yield CrashAt(target, Moment.PERSIST, 1)
+                yield CrashAt(target, Moment.PERSIST, 1, files)
         case LossyLinks():
-            yield from _less_lossy(fault)
-        case Impair(what=RpcFault() as rpc_fault) if rpc_fault.probability < 1:
-            certain = replace(rpc_fault, probability=1.0)
-            yield replace(fault, what=certain)
-        case Partition(how=how) if how != CUT:
-            yield replace(fault, how=CUT)
+            ways = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
+            yield from (replace(fault, **{name: 0.0}) for name in ways if len(ways) > 1)
         case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
             if jitter:
                 yield SlowLinks(target, latency)
@@ -160,15 +151,6 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             yield DriftClock(target, round(ppm, -3))
         case _:
             pass
-
-
-def _less_lossy(fault: LossyLinks) -> Iterator[LossyLinks]:
-    names = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
-    if len(names) > 1:
-        yield from (replace(fault, **{name: 0.0}) for name in names)
-    for name in names:
-        if getattr(fault, name) < 1.0:
-            yield replace(fault, **{name: 1.0})  # A probability of 1 is the simplest.
 
 
 def _rounder(time: int, least: int) -> Iterator[int]:

@@ -32,6 +32,7 @@ from hearsay.campaign.local_workers import LocalWorkers
 from hearsay.campaign.markdown import markdown, markdown_of_error
 from hearsay.campaign.records import (
     CODES,
+    DISTURBED,
     KNOWN,
     CampaignDirectory,
     CampaignRecord,
@@ -77,7 +78,7 @@ class CampaignOptions:
     scheduler: str | None
     dask: bool
     seconds: float | None
-    fresh: bool
+    resume: bool
     junit: Path | None = None
     markdown: Path | None = None
 
@@ -103,7 +104,7 @@ class CampaignOptions:
 def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
     """Run a campaign, or what is left of it, and return the worst exit code of all runs.
 
-    SIGINT and SIGTERM end it with a summary of what was done; the same command resumes it.
+    SIGINT and SIGTERM end it with a summary of what was done; ``--resume`` goes on from there.
     """
     chosen.check()
     console = Terminal()
@@ -129,7 +130,9 @@ def _conduct(
         spec, text = spec_for(chosen.typed, chosen.seconds or SECONDS)
     else:
         spec, text = read_spec(chosen.file)
-    directory, record = open_campaign(store, chosen.file, spec, text, fresh=chosen.fresh)
+    directory, record = open_campaign(store, chosen.file, spec, text, resume=chosen.resume)
+    if chosen.resume and not directory.records.exists():
+        console.print("No interrupted campaign with these files and this code has any results.")
     if chosen.seconds is not None:
         budget = replace(record.spec.budget, seconds=chosen.seconds)
         record = replace(record, spec=replace(record.spec, budget=budget))
@@ -307,7 +310,9 @@ class _Screen:
             self._console.print(f"{done:,} of {format_count(total, 'run')}: {said}", style="dim")
 
     def _say_failure(self, ran: Ran) -> None:
-        failing = sum(self._counts[verdict] for verdict in CODES if verdict != "valid")
+        failing = sum(
+            self._counts[verdict] for verdict in (*CODES, DISTURBED) if verdict != "valid"
+        )
         if failing > SHOWN_MAX or (self._conductor is not None and self._conductor.is_stuck):
             return
         self._console.print(
@@ -336,6 +341,8 @@ def _say(console: Console, summary: Summary, store: Path) -> None:
         console.print(line, style="dim")
     for line in known:
         console.print(line)
+    for line in wording.warnings(summary):
+        console.print(line, style="yellow")
     groups = [_group_lines(group) for group in summary.groups]
     if console.is_terminal:
         width = screen_width(console)

@@ -82,8 +82,8 @@ def shrink(
     anomaly: Annotated[
         str | None,
         typer.Option(
-            help="Anomaly that the shrunk run must still show, as 'CHECKER: KIND'; default: the"
-            " first in the run."
+            help="Signature that the shrunk run must keep, as 'hearsay explain' prints it; default:"
+            " the first in the run."
         ),
     ] = None,
     seconds: Annotated[
@@ -152,11 +152,11 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
-    fresh: Annotated[
+    resume: Annotated[
         bool,
         typer.Option(
-            "--fresh",
-            help="Start a new campaign instead of resuming an interrupted one.",
+            "--resume",
+            help="Go on with an interrupted campaign; your system must not have changed.",
             rich_help_panel=CAMPAIGN,
         ),
     ] = False,
@@ -179,8 +179,8 @@ def campaign(
     """Hunt for bugs in many runs, drawn or described in a file.
 
     Without a file, each run has another mix of workload, faults, time-outs, rate, size and settings
-    of the --system; an option that you give stays as it is. Failures are grouped by cause and
-    shrunk, and one HTML report shows them all. Interrupted? The same command resumes the campaign.
+    of the --system; an option that you give stays as it is. Failures are grouped by signature and
+    shrunk, and one HTML report shows them all. Interrupted? Repeat the command with --resume.
     """
     from hearsay.cli.running.campaign import CampaignOptions, run_campaign
 
@@ -191,7 +191,7 @@ def campaign(
         scheduler=scheduler,
         dask=dask,
         seconds=seconds,
-        fresh=fresh,
+        resume=resume,
         junit=junit,
         markdown=markdown,
     )

@@ -10,6 +10,7 @@ from rich.console import Console
 from rich.status import Status
 
 from hearsay.checker.base import Budget
+from hearsay.checker.signatures import Signature
 from hearsay.checker.verdict import Verdict
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.running.shrink import ShrinkOptions
@@ -24,7 +25,7 @@ from hearsay.lab.shrinking.regression import (
     regression_of,
     write_regression,
 )
-from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in, steps_of
+from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, steps_of
 from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.library.judged_run import judge_run
@@ -99,7 +100,7 @@ def _failing(
     chosen: ShrinkOptions,
     spent: Callable[[], bool],
     console: Console,
-) -> tuple[Plan, tuple[Failure, ...]] | None:
+) -> tuple[Plan, tuple[Signature, ...]] | None:
     """Find a simulated run that fails like the live ``run``; return its plan and failures.
 
     Return ``None`` if the time or the number of runs allowed is used up first.
@@ -124,7 +125,7 @@ def _failing(
 
 def _wanted(
     verdicts: dict[str, Verdict], anomaly: str | None, run: RunDirectory
-) -> tuple[Failure, ...]:
+) -> tuple[Signature, ...]:
     wanted = wanted_anomalies(run, verdicts, anomaly)
     return tuple(failure for failure in failures_in(verdicts) if str(failure) in wanted)
 

@@ -15,10 +15,11 @@ import msgspec
 from msgspec import Struct
 
 from hearsay.checker.base import Budget
+from hearsay.checker.signatures import Signature, by_signature
 from hearsay.checker.verdict import Invalid
 from hearsay.errors import BadInput
 from hearsay.files import read_json, writing
-from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in, story_of
+from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
@@ -32,13 +33,14 @@ class Regression(Struct, frozen=True, kw_only=True):
     """A plan and the failure that it shows.
 
     Attributes:
-        checker, kind: The checker that fails, and the kind of anomaly that it finds.
+        checker, kind, symptom: The signature of the failure.
         story: A description of the calls and faults, for human readers only.
     """
 
     schema_version: int = SCHEMA_VERSION
     checker: str
     kind: str
+    symptom: str = ""
     story: tuple[str, ...]
     options: RunOptions = msgspec.field(name="config")
     world: WorldOptions
@@ -48,8 +50,8 @@ class Regression(Struct, frozen=True, kw_only=True):
     calls: tuple[ScriptedCall, ...]
 
     @property
-    def failure(self) -> Failure:
-        return Failure(self.checker, self.kind)
+    def failure(self) -> Signature:
+        return Signature(self.checker, self.kind, self.symptom)
 
     @property
     def steps(self) -> int:
@@ -67,19 +69,21 @@ class Regression(Struct, frozen=True, kw_only=True):
 
     def fails(self) -> bool:
         """Run the plan, and return whether it still shows the failure."""
-        return self.failure.is_in(simulate(self.plan).verdict_by(self.checker, Budget()))
+        verdict = simulate(self.plan).verdict_by(self.checker, Budget())
+        return self.failure in by_signature({self.checker: verdict})
 
     def accuses_correct_nodes(self) -> bool:
         """Run the plan on correct nodes, and return whether any checker finds a violation."""
         return isinstance(simulate(self.plan, CORRECT).verdict(Budget()), Invalid)
 
 
-def regression_of(plan: Plan, failure: Failure) -> Regression:
+def regression_of(plan: Plan, failure: Signature) -> Regression:
     """Return the regression test of a plan that was shrunk."""
     script = script_of(plan)
     return Regression(
         checker=failure.checker,
         kind=failure.kind,
+        symptom=failure.symptom,
         story=story_of(plan),
         options=plan.options,
         world=plan.world,
@@ -91,15 +95,16 @@ def regression_of(plan: Plan, failure: Failure) -> Regression:
 
 
 def shrink_to_regression(
-    plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool]
+    plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool], signature: str = ""
 ) -> Regression | None:
     """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
 
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
     then no longer fails, return ``None``. ``judging()`` returns the checkers' budget for one run.
-    Shrinking stops early once ``spent()`` is true.
+    Shrinking stops early once ``spent()`` is true.  It keeps ``signature``, or any of the plan's.
     """
-    failures = failures_in(simulate(plan).verdicts(judging()))
+    found = failures_in(simulate(plan).verdicts(judging()))
+    failures = [failure for failure in found if signature in ("", str(failure))]
     shrinking = Shrinking(plan, failures, judging=judging, may_go_on=lambda _: not spent())
     with suppress(Spent, BadInput):
         shrinking.search()
@@ -143,13 +148,14 @@ def pytest_file(regression: Regression, data: str) -> str:
     that file.
     """
     steps = "\n".join(f"    {line}" for line in regression.story)
+    said = repr(str(regression.failure))[1:-1].replace('"', "'")  # It may quote a node.
     name = regression.options.bug or f"seed_{regression.options.seed}"
     expected = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
     return f'''"""Written by ``hearsay shrink``.
 
 {steps}
 
-{regression.failure}
+{said}
 """
 
 from pathlib import Path

@@ -1,7 +1,7 @@
 """Shrink a failing simulated run to the fewest steps (calls and faults) that still fail.
 
-The search tries smaller plans, called candidates. It keeps a candidate if the same checker finds
-the same kind of anomaly. If the nodes have a planted bug, there is a second condition: the
+The search tries smaller plans, called candidates. It keeps a candidate if it fails with the same
+signature. If the nodes have a planted bug, there is a second condition: the
 candidate must not be invalid with correct nodes.
 
 Much in a run depends on chance, and each step that is dropped changes all later random draws. So
@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import combinations
 from math import comb
 from typing import Final, TypeVar
@@ -22,6 +21,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin, descend
+from hearsay.checker.signatures import Signature, by_signature
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import FaultBegan
@@ -62,33 +62,13 @@ PREFERRED: Final = ("raft", "linearizable")
 """The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
 
 
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """The failure that a shrunk run must still show: a kind of anomaly, and its checker."""
-
-    checker: str
-    kind: str
-
-    def __str__(self) -> str:
-        return f"{self.checker}: {self.kind}"
-
-    def is_in(self, verdict: Verdict) -> bool:
-        return isinstance(verdict, Invalid) and any(
-            anomaly.kind == self.kind for anomaly in verdict.anomalies
-        )
-
-
-def failures_in(verdicts: dict[str, Verdict]) -> tuple[Failure, ...]:
-    """Return the distinct failures in ``verdicts``, those of ``PREFERRED`` checkers first."""
-    found = dict.fromkeys(
-        Failure(name, anomaly.kind)
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Invalid)
-        for anomaly in verdict.anomalies
-    )
+def failures_in(verdicts: dict[str, Verdict]) -> tuple[Signature, ...]:
+    """Return the signatures in ``verdicts``, those of ``PREFERRED`` checkers first."""
     last = len(PREFERRED)
     rank = {name: number for number, name in enumerate(PREFERRED)}
-    return tuple(sorted(found, key=lambda failure: rank.get(failure.checker, last)))
+    return tuple(
+        sorted(by_signature(verdicts), key=lambda failure: rank.get(failure.checker, last))
+    )
 
 
 class Spent(Exception):
@@ -101,7 +81,7 @@ class Shrinking:
     def __init__(
         self,
         plan: Plan,
-        failures: Sequence[Failure],
+        failures: Sequence[Signature],
         *,
         judging: Callable[[], Budget],
         may_go_on: Callable[[Shrinking], bool],
@@ -154,10 +134,11 @@ class Shrinking:
             return False
         return plan.options.bug is None or not self._accuses_correct_nodes(plan)
 
-    def _shown_in(self, simulated: Simulated) -> tuple[Failure, ...]:
+    def _shown_in(self, simulated: Simulated) -> tuple[Signature, ...]:
         names = dict.fromkeys(failure.checker for failure in self.failures)
         verdicts = {name: simulated.verdict_by(name, self._judging()) for name in names}
-        return tuple(one for one in self.failures if one.is_in(verdicts[one.checker]))
+        shown = by_signature(verdicts)
+        return tuple(one for one in self.failures if one in shown)
 
     def _accuses_correct_nodes(self, plan: Plan) -> bool:
         return isinstance(simulate(plan, CORRECT).verdict(self._judging()), Invalid)
@@ -236,7 +217,7 @@ class Shrinking:
             )
 
     @property
-    def failure(self) -> Failure:
+    def failure(self) -> Signature:
         """Return the failure of the smallest plan found so far (``self.best``)."""
         return self._shown_in(simulate(self.best))[0]
 
@@ -274,7 +255,8 @@ class Shrinking:
         descend(self.best, simpler.calmer, self._fails_anew)
 
     def _drop_nodes(self) -> None:
-        for nodes in range(NODES_MIN, self.best.options.nodes):
+        # The built-in cluster declares only odd sizes.
+        for nodes in range(NODES_MIN, self.best.options.nodes, 2):
             if self.fails_somewhere(simpler.with_nodes(self.best, nodes)):
                 return
 

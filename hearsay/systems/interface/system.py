@@ -178,7 +178,7 @@ class System(abc.ABC):
         variants: Values of your options under which the promise still holds, by the option's name:
             ``{"compaction": (10, 1000)}``.  Campaigns try them beside the default, the first ones
             first, unless ``--set`` gives that option.
-        cluster_sizes: The numbers of nodes that campaigns try beside the default: ``(1, 5)``.
+        cluster_sizes: The numbers of nodes beside the default that campaigns and shrinking try.
     """
 
     network: str = "proxies"

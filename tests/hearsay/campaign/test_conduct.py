@@ -87,9 +87,9 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def opened(file: Path, *, fresh: bool = False) -> tuple[CampaignDirectory, CampaignRecord]:
+def opened(file: Path, *, resume: bool = True) -> tuple[CampaignDirectory, CampaignRecord]:
     spec, text = read_spec(file)
-    return open_campaign(file.parent / "runs", file, spec, text, fresh=fresh)
+    return open_campaign(file.parent / "runs", file, spec, text, resume=resume)
 
 
 def numbers(items: Iterable[Item]) -> list[int]:
@@ -106,7 +106,7 @@ def test_everything_is_done_once_and_failures_are_looked_into(file: Path) -> Non
     assert numbers(workers.did) == list(range(10))
     (group,) = conductor.groups()
     assert (len(group.members), group.failed_again, len(group.again)) == (2, 1, 2)
-    assert str(group.signature) == "raft: two leaders, after kill"
+    assert (group.signature, group.shape) == ("raft: two leaders", ("kill",))
     assert sum(isinstance(item, Shrink) for item in workers.did) == 1
 
 
@@ -133,10 +133,10 @@ def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) ->
     assert sorted(numbers(done)) == list(range(10))
 
 
-def test_another_file_or_a_wish_begins_another_campaign(file: Path) -> None:
+def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path) -> None:
     first, record = opened(file)
     first.close()
-    fresh, _ = opened(file, fresh=True)
+    fresh, _ = opened(file, resume=False)
     fresh.close()
     assert fresh.path != first.path
     file.write_text(TEXT + "# changed\n")

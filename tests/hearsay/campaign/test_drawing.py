@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import shlex
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -18,13 +19,16 @@ from hearsay.campaign.records import DISTURBED, Ran, Record, Shrunk
 from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
+from hearsay.driver.planning import plan_faults
 from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
 from tests.hearsay.campaign.findings import failing, ran, shrunk
 from tests.hearsay.campaign.test_conduct import Nobody
 from tests.hearsay.cli.hearsay import hearsay
 from tests.hearsay.library.test_shrink import store as store  # noqa: PLC0414  A fixture.
+from tests.hearsay.library.test_shrink import story
 from tests.processes import ROOT
 
 SYSTEM = """
@@ -165,7 +169,7 @@ class Workers:
 def conducted(folder: Path, outcome: Callable[[int], Ran]) -> Summary:
     spec, text = spec_for({"system": system_in(folder, PLAIN)}, 10)
     spec = replace(spec, budget=replace(spec.budget, seconds=None))
-    directory, record = open_campaign(folder / "runs", None, spec, text, fresh=False)
+    directory, record = open_campaign(folder / "runs", None, spec, text)
     with directory:
         it = Conductor(directory, record, Workers(outcome), Nobody())
         ending = it.conduct()
@@ -199,13 +203,49 @@ def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) 
 
 def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_path: Path) -> None:
     spec, text = spec_for({"system": system_in(tmp_path, PLAIN)}, 10)
-    directory, first = open_campaign(tmp_path / "runs", None, spec, text, fresh=False)
+    directory, first = open_campaign(tmp_path / "runs", None, spec, text)
     directory.close()
     (tmp_path / "other").mkdir()
     other, _ = spec_for({"system": system_in(tmp_path / "other", "cluster_sizes = ()")}, 10)
-    directory, resumed = open_campaign(tmp_path / "runs", None, other, text, fresh=False)
+    directory, resumed = open_campaign(tmp_path / "runs", None, other, text, resume=True)
     directory.close()
     assert resumed == first
+
+
+@pytest.mark.parametrize(
+    ("fault", "effect", "verdict", "reached"),
+    [
+        ("tidy", None, "invalid", ("tidy",)),
+        ("tidy", False, "invalid", ()),
+        ("pause", None, DISTURBED, ()),
+        ("", None, "inconclusive", ()),
+    ],
+)
+def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
+    store: RunStore,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    fault: str,
+    effect: bool | None,
+    verdict: str,
+    reached: tuple[str, ...],
+) -> None:
+    spec, text = spec_for({"system": "tidied.py", "faults": fault or "none"}, 10)
+    directory, record = open_campaign(store.root, None, spec, text)
+    directory.close()
+    task = tasks_of(spec, 0, record.choices)[0]
+    made = story(store, task.options(), schedule=plan_faults(task.options()))
+    began = (event for event in made.events if isinstance(event, FaultBegan))
+    ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
+    made = dataclasses.replace(made, events=(*made.events, *ended))
+    monkeypatch.setattr(work, "make_run", lambda *_, **__: made)
+    place = WorkerSettings(
+        store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
+    )
+    result = work.perform(place, Run(task=task))
+    assert isinstance(result, Ran)
+    assert (result.verdict, result.effective, result.has_failed) == (verdict, reached, True)
+    assert (store.root / result.run / "journal.jsonl").is_file()
 
 
 def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
@@ -218,7 +258,7 @@ def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
 
 def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     spec, text = spec_for({"system": "tidied.py", "faults": "tidy"}, 10)
-    directory, record = open_campaign(store.root, None, spec, text, fresh=True)
+    directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     place = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
@@ -226,7 +266,8 @@ def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     task, failed = tasks_of(spec, 0, record.choices)[0], store.find("latest").path
     name = f"{failed.parent.name}/{failed.name}"
     result = work.perform(
-        place, Shrink(task=task, finding="linearizable: nonlinearizable", run=name)
+        place,
+        Shrink(task=task, signature="linearizable: nonlinearizable: value-from-nowhere", run=name),
     )
     assert isinstance(result, Shrunk)
     assert (result.problem, result.shape) == ("", ("tidy",))

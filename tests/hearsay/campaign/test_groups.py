@@ -1,4 +1,4 @@
-"""Failures with the same cause are put into one group."""
+"""Failures with the same signature are put into one group."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.hearsay.campaign.findings import again, failing, findings, ran, shrun
 
 def shown(*records: object) -> list[tuple[str, list[int]]]:
     made = group_findings(findings(*records))  # type: ignore[arg-type]
-    return [(str(group.signature), [one.task for one in group.members]) for group in made]
+    return [(group.signature, [one.task for one in group.members]) for group in made]
 
 
 def test_valid_run_is_in_no_group() -> None:
@@ -22,30 +22,15 @@ def test_different_anomalies_are_different_causes() -> None:
     ]
 
 
-def test_until_one_is_shrunk_the_simplest_failure_stands_for_all_with_its_finding() -> None:
+def test_one_signature_is_one_group_whatever_faults_shrinking_kept() -> None:
     found = [failing(0, "kill", "pause"), failing(1, "kill"), failing(2, "disk")]
-    assert shown(*found) == [("raft: two leaders", [1, 2, 0])]
-    assert shown(*found, shrunk(1, problem="no time")) == [
-        ("raft: two leaders", [1, 0]),
-        ("raft: two leaders", [2]),
-    ]
+    for shrinkings in ((), (shrunk(1, problem="no time"),), (shrunk(1, "kill"),)):
+        assert shown(*found, *shrinkings) == [("raft: two leaders", [1, 2, 0])]
 
 
-def test_needs_of_a_failure_decide_its_group() -> None:
-    found = [failing(0, "kill", "pause"), failing(1, "kill", "disk"), failing(2, "disk", "pause")]
-    assert shown(*found, shrunk(0, "kill")) == [
-        ("raft: two leaders, after kill", [0, 1]),
-        ("raft: two leaders", [2]),
-    ]
-
-
-def test_failures_that_shrink_to_the_same_shape_are_one_group() -> None:
-    found = [failing(0, "kill", "disk"), failing(1, "kill", "pause")]
-    assert shown(*found, shrunk(0, "disk", "kill"), shrunk(1, "kill")) == [
-        ("raft: two leaders, after disk → kill", [0]),
-        ("raft: two leaders, after kill", [1]),
-    ]
-    assert shown(*found, shrunk(0), shrunk(1)) == [("raft: two leaders, without any fault", [0, 1])]
+def test_a_drawn_run_that_is_inconclusive_is_reported() -> None:
+    hung = ran(0, "disturbed", sentence="Inconclusive: nothing to check: no reads")
+    assert shown(hung, ran(1, "unharmed")) == [("disturbed: nothing to check", [0])]
 
 
 def test_proven_failures_come_before_what_is_unknown() -> None:
@@ -57,13 +42,14 @@ def test_proven_failures_come_before_what_is_unknown() -> None:
     ]
 
 
-def test_one_of_each_group_is_shrunk_and_one_finding_at_a_time() -> None:
+def test_one_of_each_group_is_shrunk() -> None:
     found = [failing(0, "kill"), failing(1, "disk"), failing(2, found="bank: money lost")]
     groups = group_findings(findings(*found, ran(3, "inconclusive")))
     assert [one.task for one in to_shrink(groups, 20)] == [0, 2]
     assert [one.task for one in to_shrink(groups, 1)] == [0]
-    after = group_findings(findings(*found, shrunk(0, "kill"), shrunk(2)))
-    assert [one.task for one in to_shrink(after, 20)] == [1]
+    after = group_findings(findings(*found, shrunk(0, "kill")))
+    assert [one.task for one in to_shrink(after, 20)] == [2]
+    assert to_shrink(after, 1) == []
     done = group_findings(findings(*found, shrunk(0), shrunk(2)))
     assert to_shrink(done, 20) == []
 
@@ -71,7 +57,7 @@ def test_one_of_each_group_is_shrunk_and_one_finding_at_a_time() -> None:
 def test_unshrinkable_run_is_tried_once() -> None:
     groups = group_findings(findings(failing(0, "kill"), shrunk(0, problem="a live run")))
     assert to_shrink(groups, 20) == []
-    assert str(groups[0].signature) == "raft: two leaders"
+    assert groups[0].shape is None
 
 
 def test_only_live_failures_are_run_again_and_rated() -> None:
@@ -88,6 +74,6 @@ def test_only_live_failures_are_run_again_and_rated() -> None:
 def test_a_system_that_never_starts_makes_one_group() -> None:
     said = "The environment failed: n0 ended; see runs/{}/server.log"
     broken = (ran(n, "environment", sentence=said.format(n)) for n in range(3))
-    assert [group.finding for group in group_findings(findings(*broken))] == [
+    assert [group.signature for group in group_findings(findings(*broken))] == [
         "environment: n0 ended"
     ]

@@ -19,7 +19,7 @@ from hearsay.runs.options import RunOptions
 from tests.hearsay.campaign.findings import ran, task
 from tests.processes import ROOT
 
-ENTRY = 'finding = "a: b"\nreason = "x"\n'
+ENTRY = 'signature = "a: b"\nreason = "x"\n'
 OPTIONS = RunOptions(
     seed=1, system="db/store.py:fast", settings={"sync": "no"}, workload_options={"max-keys": 2}
 )
@@ -34,7 +34,7 @@ def judged(*entries: str, other: Verdict | None = None) -> Ran:
     }
     verdicts |= {} if other is None else {"other": other}
     done = JudgedRun(verdicts=verdicts, history=History(()), options=OPTIONS)
-    known = [KnownFailure(finding=finding, reason="x") for finding in entries]
+    known = [KnownFailure(signature=name, reason="x") for name in entries]
     return with_findings(ran(0, "invalid"), done, known)
 
 
@@ -54,12 +54,34 @@ def test_a_run_is_known_only_if_every_kind_of_anomaly_is_listed() -> None:
     [
         (Cause.TIME_LIMIT, "inconclusive"),
         (Cause.CHECKER_CRASHED, "environment"),
-        (Cause.NOTHING_TO_CHECK, "known"),
+        (Cause.NOTHING_TO_CHECK, "inconclusive"),
+        (Cause.INCOMPLETE_EVIDENCE, "inconclusive"),
     ],
 )
 def test_a_known_failure_hides_no_unfinished_check(cause: Cause, verdict: str) -> None:
     other = Inconclusive(cause=cause, detail="x")
     assert judged("log: lost", "set: stale", "set: lost", other=other).verdict == verdict
+    partly = Invalid((anomaly("odd", "one key is wrong"),), undecided=other)
+    known = ("log: lost", "set: stale", "set: lost", "other: odd")
+    assert judged(*known, other=partly).verdict == verdict
+    assert judged(*known, other=Invalid(partly.anomalies)).verdict == "known"
+
+
+@pytest.mark.parametrize(
+    ("entry", "new"),
+    [
+        ({"signature": "a: b: stale"}, ("a: b: garbage",)),
+        ({"signature": "a: b"}, ("a: b: stale", "a: b: garbage")),
+        ({"signature": "a: b: stale", "finding": "a: c"}, ("a: b: stale", "a: b: garbage")),
+        ({"finding": "a: b"}, ()),
+    ],
+)
+def test_an_entry_with_a_signature_hides_no_other_symptom(
+    entry: dict[str, Any], new: tuple[str, ...]
+) -> None:
+    both = Invalid(tuple(Anomaly("b", "wrong", symptom=name) for name in ("stale", "garbage")))
+    done = JudgedRun(verdicts={"a": both}, history=History(()), options=OPTIONS)
+    assert with_findings(ran(0, "invalid"), done, [KnownFailure(reason="x", **entry)]).found == new
 
 
 def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
@@ -95,7 +117,8 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         ('finding = "a: b"\nreason = ""', r":3: known\[1\].reason: is empty"),
         ('finding = "stale"\nreason = "x"', r":2: known\[1\].finding: .*CHECKER: KIND"),
         ('finding = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
-        ('finding = "a: b, after kill"\nreason = "x"', r":2: known\[1\].finding: .*CHECKER"),
+        ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
+        ('reason = "x"', r":1: known\[1\].signature: .*CHECKER: KIND"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
         (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
     ],
@@ -143,6 +166,6 @@ def test_pasted_entries_cover_their_runs_and_no_more(tmp_path: Path) -> None:
     runs = [('a: "b"', task(0), faults) for faults in (("kill", "pause"), ("kill",), ("reset",))]
     file.write_text("\n".join(entries_for(runs)).replace('reason = ""', 'reason = "x"'))
     assert read_known(file, ["store.py"]) == tuple(
-        KnownFailure(finding='a: "b"', reason="x", workload="register", faults=(kind,))
+        KnownFailure(signature='a: "b"', reason="x", workload="register", faults=(kind,))
         for kind in ("kill", "reset")
     )

@@ -156,7 +156,7 @@ def test_the_page_says_what_failed_why_and_how_to_see_it_again() -> None:
         )
     )
     assert "2 of 2 runs failed, apparently for 1 reason" in made
-    assert "raft: two leaders, after kill" in made
+    assert "raft: two leaders" in made
     assert "failed in the same way <b>1 time</b>, so it is flaky" in made
     assert "so it is flaky" in made
     assert "0 s  kill" in made
@@ -218,7 +218,7 @@ def test_junit_counts_each_task_once_and_passes_only_what_is_valid() -> None:
 
 
 ENTRIES = (
-    KnownFailure(finding="raft: lost write", reason="bug 12"),
+    KnownFailure(signature="raft: lost write", reason="bug 12"),
     KnownFailure(finding="raft: gone", reason="bug 13"),
 )
 LISTED = replace(ran(1, "known", run="register/1"), known=(0,))
@@ -238,7 +238,7 @@ def test_known_failures_pass_but_are_not_valid(other: Record, verdict: str, code
     made = summary(LISTED, other, CAUGHT, entries=ENTRIES)
     assert (made.verdict, made.exit_code) == (verdict, code)
     assert "Valid" not in markdown(made)
-    assert all(group.finding != "raft: lost write" for group in made.groups)
+    assert all(group.signature != "raft: lost write" for group in made.groups)
 
 
 def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
@@ -247,13 +247,22 @@ def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
     parts = (
         "1 of 2 runs failed, apparently for 1 new reason, and 1 more for known ones",
         *("op 3: read 1", "0 s  kill", task(0).command(), "register/0-shrunk/report.html"),
-        'finding = "raft: two leaders"',
+        'signature = "raft: two leaders"',
         *("seen in 1 run: bug 12", "not seen this time: bug 13", "What was covered"),
     )
     places = [markdown(made).index(part) for part in parts]
     assert places == sorted(places)
     cases = junit(made, [task(1)], findings(LISTED))
     assert b'<skipped message="known failure (raft: lost write): bug 12"' in cases
+
+
+def test_an_entry_without_a_signature_earns_a_warning_that_names_what_it_matched() -> None:
+    broad = replace(LISTED, known=(1,), excused=("raft: gone: for good",))
+    for render in (page, markdown):
+        assert "no signature" not in render(summary(LISTED, entries=ENTRIES[:1]))
+        said = render(summary(broad, entries=ENTRIES))
+        assert "has no signature" in said
+        assert "raft: gone: for good" in said
 
 
 def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import runpy
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -26,12 +27,15 @@ from hearsay.library import shrink
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.live.run import Incomplete
 from hearsay.nemesis import schedule as schedules
-from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.fault import Fault, FlipBit, LosePower, kind_of
+from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.nemesis.target import All, AnyNode
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import opening_of
 from hearsay.runs.store import RunStore
+from hearsay.shrinking.candidate import moves
+from tests.hearsay.shrinking.runs import ns, step, symptom
 
 SYSTEM = """
 from hearsay import System, fault
@@ -105,7 +109,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     (tmp_path / "other" / "tests").mkdir(parents=True)
     Path("tidied.py").rename("other/tidied.py")
     moved = result.regression_test.rename(tmp_path / "other" / "tests" / "test_it.py")
-    test = runpy.run_path(str(moved))["test_no_nonlinearizable_anomaly"]
+    test = runpy.run_path(str(moved))["test_no_nonlinearizable_value_from_nowhere_anomaly"]
 
     def run(*, schedule: Path, system: str, **options: Any) -> JudgedRun | None:
         assert Path(system.partition(":")[0]).resolve() == tmp_path / "other" / "tidied.py"
@@ -157,10 +161,38 @@ def test_trouble_is_no_failure(
     assert len(list(store.runs())) == 1
 
 
-def test_another_kind_of_violation_is_no_failure(
-    store: RunStore, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"liveness": Invalid((Anomaly("unexpected death", "n0 died"),))},
+        {"linearizable": Invalid((Anomaly("nonlinearizable", "old", symptom="stale-read"),))},
+    ],
+)
+def test_another_signature_is_no_failure(
+    store: RunStore, monkeypatch: pytest.MonkeyPatch, other: dict[str, Invalid]
 ) -> None:
-    other = {"liveness": Invalid((Anomaly("unexpected death", "n0 died"),))}
     monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(story(*a, **k), verdicts=other))
     found = shrunk(store, 2)
     assert (found.best, found.total.passes) == (None, 2)
+
+
+@pytest.mark.parametrize(
+    ("declared", "fault", "kinds", "sizes"),
+    [
+        ("cluster_sizes = (2,)", LosePower(All()), {"lose-power", "kill"}, {1, 2, 3}),
+        ("tolerates = lambda _, kind: kind != 'kill'", LosePower(All()), {"lose-power"}, {1, 3}),
+        ("default_nodes = 3", FlipBit(AnyNode()), {"flip-bit", "kill"}, {3}),
+        ("default_nodes = 3", LosePower(All()), {"lose-power", "kill"}, {3}),
+    ],
+)
+def test_trials_have_only_faults_and_sizes_that_the_system_declares(
+    store: RunStore, declared: str, fault: Fault, kinds: set[str], sizes: set[int]
+) -> None:
+    Path("declaring.py").write_text(SYSTEM.replace("    colour", f"    {declared}\n    colour"))
+    options = live_options(1, {"system": "declaring.py", "nodes": 3, "faults": ()})
+    story(store, options, schedule=Schedule(steps=(step(1, 1, fault), heal_at(ns(3)))))
+    system, options, failed = shrink._original(store.find("latest"))
+    forms = chain(*moves(failed, symptom(failed, ns(3))).values())
+    possible = [form for form in forms if shrink._is_possible(system, options, failed, form)]
+    assert {kind_of(one.fault) for form in possible for one in form.steps} == kinds
+    assert {form.nodes for form in possible} == sizes

@@ -3,18 +3,30 @@
 from __future__ import annotations
 
 import random
+from itertools import chain
 
 import pytest
 from msgspec.structs import replace
 
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import Fault, Isolate, Kill, LoseDisk, LosePower
+from hearsay.nemesis.fault import (
+    Fault,
+    Halves,
+    Isolate,
+    Kill,
+    LoseDisk,
+    LosePower,
+    LossyLinks,
+    OneWay,
+)
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Leader, Named, There
 from hearsay.nemesis.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Move, moves
+from hearsay.shrinking.simpler_steps import simpler_faults
+from hearsay.system_under_test.conditions import Slow
 from hearsay.system_under_test.names import NodeId
 from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
@@ -79,3 +91,22 @@ def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: in
         for form in forms:
             text = toml_schedule.write(form.schedule)
             assert toml_schedule.read(text, NODES, catalogue) == form.schedule, text
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Isolate(AnyNode(), how=Slow(ns(0.3))),
+        Halves(how=Slow(ns(0.3))),
+        OneWay(Named((NODES[4],)), N1, how=Slow(ns(0.3))),
+    ],
+)
+def test_a_slow_link_never_becomes_a_cut(fault: Isolate | Halves | OneWay) -> None:
+    failed = run_of(step(1, 1, fault), nodes=5)
+    forms = chain(*moves(failed, symptom(failed, ns(3))).values())
+    assert {getattr(one.fault, "how", None) for form in forms for one in form.steps} == {fault.how}
+
+
+def test_a_lossy_link_never_loses_everything() -> None:
+    lossy = LossyLinks(All(), loss=0.2, duplication=0.1)
+    assert set(simpler_faults(lossy)) == {replace(lossy, loss=0), replace(lossy, duplication=0)}

@@ -122,10 +122,20 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
         assert process.returncode in {1, 3}, said
         assert "Interrupted" in said
         assert result(tmp_path)["ending"] == "interrupted"
-    done = hearsay(*arguments)
+    done = hearsay(*arguments, "--resume")
     assert done.returncode == 1, done
     assert "of them made before the interruption" in done.stdout
     check_complete(tmp_path)
+
+
+@pytest.mark.deep
+def test_the_same_command_begins_anew_since_the_system_may_have_changed(tmp_path: Path) -> None:
+    file = written(tmp_path, SIMULATED)
+    arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
+    process = started(*arguments)
+    when(process, third_is_done, process.kill)
+    assert "before the interruption" not in hearsay(*arguments).stdout
+    assert len(list((tmp_path / "runs" / "campaigns" / "small").iterdir())) == 2
 
 
 @pytest.mark.deep

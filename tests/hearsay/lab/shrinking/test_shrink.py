@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 from functools import cache
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -25,7 +25,6 @@ from hearsay.lab.shrinking.regression import (
     write_regression,
 )
 from hearsay.lab.shrinking.shrink import (
-    Failure,
     Shrinking,
     Spent,
     failures_in,
@@ -155,12 +154,12 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
     best, failure = shrunk().best, shrunk().failure
     assert steps_of(padded().plan) == 14
     assert steps_of(best) == 2
-    assert failure.is_in(simulate(best).verdict_by(failure.checker, Budget()))
+    assert failure in failures_in(simulate(best).verdicts(Budget()))
     calls, faults = calls_of(best), faults_of(best)
     less = [with_calls(best, calls[:n] + calls[n + 1 :]) for n in range(len(calls))]
     less += [with_faults(best, faults[:n] + faults[n + 1 :]) for n in range(len(faults))]
     for plan in less:
-        assert not failure.is_in(simulate(plan).verdict_by(failure.checker, Budget()))
+        assert failure not in failures_in(simulate(plan).verdicts(Budget()))
 
 
 @pytest.mark.deep
@@ -274,20 +273,20 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     assert [step.fault for step in faults_of(fewer)] == [Kill(Named((NodeId("n1"),)))]
 
 
-def test_a_condition_becomes_certain_and_a_strange_partition_a_cut() -> None:
+def test_a_fault_keeps_its_manner() -> None:
     seldom = Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY, probability=0.1))
-    assert list(simpler_faults(seldom)) == [Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY))]
     slowed = Isolate(Leader(), how=Slow(names.Nanos(5)))
-    assert list(simpler_faults(slowed)) == [Isolate(Leader())]
-    assert list(simpler_faults(Isolate(Leader()))) == []
+    assert [*simpler_faults(seldom), *simpler_faults(slowed)] == []
 
 
-def test_a_failure_of_another_kind_is_none() -> None:
-    verdict = planted().verdicts(Budget())["raft"]
-    assert not Failure("raft", "log matching").is_in(verdict)
+def test_a_failure_with_another_signature_is_none() -> None:
+    regression = read_regression(SHRUNK / "stale-read.json")
+    assert regression.fails()
+    assert not msgspec.structs.replace(regression, symptom="lost-write").fails()
+    assert not msgspec.structs.replace(regression, kind="log matching").fails()
 
 
 def test_whom_a_settled_run_blames_is_told_once() -> None:
     found = failures_in(planted().verdicts(Budget()))
     assert len(found) == len(set(found))
-    assert dataclasses.asdict(found[0])["checker"] == "raft"
+    assert found[0].checker == "raft"
