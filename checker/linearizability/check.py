@@ -321,6 +321,7 @@ def _explained(
     if symptoms.LOST_WRITE in told and symptoms.are_reads_stale(history, looked_at, model):
         stale = partial(replace, symptom=symptoms.STALE_READ)
         shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+        told = {each.symptom for each in shown}
     hidden: dict[str, Anomaly] = {}
     for key in in_time():
         for anomaly in explain_origins(key, parts[key], model):

@@ -134,7 +134,7 @@ def _sweep(program: int) -> int:
                 left = tree.living(os.getpid())[1:]
                 tree.end(left)
                 killed.update(process.pid for process in left)
-    if killed:
+    if killed and not status:
         sys.stderr.write(
             "hearsay: the node's command ended, so what it had started was killed (processes"
             f" {', '.join(map(str, sorted(killed)))}); a node must stay in the foreground\n"

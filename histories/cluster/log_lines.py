@@ -16,6 +16,7 @@ _STACK_TRACE: Final = re.compile(
     r"\s|\W*$"  # The frames of most languages are indented.
     r"|goroutine \d|created by |runtime stack:|\[signal |exit status \d|\S+\([^()]*\)$"  # Go
     r"|Node\.js v|stack backtrace:|note: |Crash dump is"  # Node.js, Rust, Erlang
+    r"|hearsay: "  # Not the program's at all.
 )
 _FATAL: Final = re.compile(r"(?i)panic(?!ked at \S+:$)|fatal|critical|assert|exception")
 _VARYING: Final = re.compile(

@@ -72,6 +72,12 @@ def test_a_missing_element_is_lost_unless_it_comes_back(last: str, found: set[st
     assert symptoms("set", "add s 1", "add s 2", "read s -> [1]", f"read s -> {last}") == found
 
 
+@pytest.mark.parametrize(("last", "also"), [("[1, 3]", {"lost-write"}), ("[1]", set())])
+def test_stale_reads_do_not_hide_an_element_that_is_gone(last: str, also: set[str]) -> None:
+    stale = ("add s 1", "read s -> []", "add s 2", "add s 3")
+    assert symptoms("set", *stale, *[f"read s -> {last}"] * 3) == {"stale-read", *also}
+
+
 def test_many_anomalies_of_one_symptom_do_not_crowd_out_another() -> None:
     found = [Anomaly("a", "wrong", symptom=name) for name in ["x"] * (SHOWN_MAX + 1) + ["y"]]
     verdict = conclude(found, Observations(used=1, what="reads"))
@@ -103,6 +109,7 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
             "panic: hole at 12\n\ngoroutine 7 [running]:\nmain.(*Log).get(0xc01)\n\t/a.go:3",
             "exit code 2: panic: hole at #",
         ),
+        (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),
         ("was killed by SIGABRT", "double free", "SIGABRT: double free"),
         (SEGV, "compacting", "SIGSEGV"),
         ("did not start again: n1 was not ready", "x", "did not start again: # was not ready"),

@@ -27,6 +27,7 @@ from hearsay.histories.values import identity, same
 
 REPEATED: Final = "Duplicate element"
 """The name of the anomaly in which a read shows an element more often than it was appended."""
+_READS_FOR_A_HOLE: Final = 3
 
 
 def tell_of_elements(
@@ -60,6 +61,32 @@ def tell_of_strays(ops: Sequence[Op], model: ElementModel) -> Iterator[tuple[Op,
         for token in (token for token in tokens if token not in offers):
             if explanation := _Tale(offers, failed, clock_for((op,))).of(op, token):
                 yield op, explanation
+
+
+def tell_of_hole(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
+    """Return an addition that the last reads all lack although they show a later one, and a read.
+
+    A stale read lacks the newest elements, so it does not explain that.
+    """
+    if not all(isinstance(op.call, Add | Append | Read) for op in ops):
+        return None
+    added = {
+        identity(op.call.element): op
+        for op in ops
+        if isinstance(op.call, Add | Append) and isinstance(op.outcome, Ok)
+    }
+    reads = [op for op in ops if isinstance(op.call, Read) and isinstance(op.outcome, Ok)]
+    if len(reads) < _READS_FOR_A_HOLE:
+        return None
+    holes = set(added)
+    for read in reads[-_READS_FOR_A_HOLE:]:
+        shown = added.keys() & _shown_by(read)
+        newest = max((added[name].invoked for name in shown), default=0)
+        holes = {name for name in holes - shown if added[name].completed < newest}
+    for add in (added[name] for name in added if name in holes):
+        if told := tell_of_missing((reads[-1], add), clock_for((add, reads[-1]))):
+            return told, add, reads[-1]
+    return None
 
 
 def _offers(

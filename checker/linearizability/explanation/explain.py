@@ -15,6 +15,7 @@ from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
+    tell_of_hole,
     tell_of_lost,
     tell_of_missing,
     tell_of_repeated,
@@ -160,12 +161,16 @@ def explain(
 def explain_origins(key: str, part: History, model: Model[State]) -> Iterator[Anomaly]:
     """Yield an anomaly for each answer with a value or element that no call can have put there.
 
-    Such an answer is wrong whatever came before it, while ``explain`` stops at a key's first flaw.
+    Also yield one for an element that is gone for good.  Such an answer is wrong whatever came
+    before it, while ``explain`` stops at a key's first flaw.
     """
     if isinstance(model, CasRegister):
         told = tell_of_origins(part.ops, model)
     elif isinstance(model, ElementModel):
         told = tell_of_strays(part.ops, model)
+        if hole := tell_of_hole(part.ops):
+            explanation, add, read = hole
+            yield _anomaly(key, explanation, (add, read), read)
     else:
         return
     yield from (_anomaly(key, explanation, (op,), op) for op, explanation in told)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -23,6 +22,7 @@ from rich.progress import (
     TimeElapsedColumn,
 )
 
+from hearsay import mounts
 from hearsay.campaign import wording
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
 from hearsay.campaign.coverage import Coverage
@@ -153,7 +153,7 @@ def _conduct(
                 with screen:
                     ending = conductor.conduct()
             except CannotRun as stuck:
-                shutil.rmtree(directory.path)  # Resumed, it would count these failures.
+                mounts.remove(directory.path)  # Resumed, it would count these failures.
                 raise stuck.error from None
         swept = sweep(store, directory.name, conductor.findings)
         summary = _conclude(directory, store, record, conductor, ending)

@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Lift, 
 from hearsay.system_under_test.machine import Full, SlowToSync
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 from hearsay.systems.processes import SystemRunner
-from hearsay.wall_clock import RunClock, deadline_after, pause
+from hearsay.wall_clock import RunClock, deadline_after
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
 
