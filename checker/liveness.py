@@ -42,6 +42,8 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
     deaths = [event for event in seen if isinstance(event, NodeDied)]
     settled = [event for event in seen if isinstance(event, Settled)]
     doubts = [f"{_last_words(death)}; {death.excuse}" for death in deaths if death.excuse]
+    alarms = [event for event in seen if isinstance(event, LogAlarm)]
+    doubts += [f"{it.node} logged: {it.line}; {it.excuse}" for it in alarms if it.excuse]
     doubts += [f"{event.words}; {event.excuse}" for event in settled if event.excuse]
     anomalies = [
         Anomaly(
@@ -68,8 +70,8 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             at=alarm.time,
             nodes=(alarm.node,),
         )
-        for alarm in seen
-        if isinstance(alarm, LogAlarm)
+        for alarm in alarms
+        if not alarm.excuse
     ]
     anomalies += _forgotten(seen, traces)
     anomalies += [

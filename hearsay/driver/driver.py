@@ -342,10 +342,12 @@ class Driver:
         )
         return self._taken()
 
-    def log_alarmed(self, node: str, line: str, pattern: str, now: Nanos) -> tuple[Effect, ...]:
+    def log_alarmed(
+        self, node: str, line: str, pattern: str, now: Nanos, excuse: str = ""
+    ) -> tuple[Effect, ...]:
         """Note that a node has logged a line that matches an alarm pattern."""
         self._advance(now)
-        self._journal(LogAlarm(time=now, node=node, line=line, pattern=pattern))
+        self._journal(LogAlarm(time=now, node=node, line=line, pattern=pattern, excuse=excuse))
         return self._taken()
 
     def record_stall(self, duration: int, now: Nanos) -> tuple[Effect, ...]:

@@ -38,7 +38,7 @@ class _Span(NamedTuple):
 def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
-    Also repeat the journal's notes about missing polls.
+    Also repeat the journal's notes about stalls and missing polls.
 
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
@@ -50,8 +50,11 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
     calls = [op for op in history.ops if op.invoked <= main.ended and op.outcome is not UNFINISHED]
     calm = list(_between(history.faults, main, options.operation_timeout_ms * SECOND // 1000))
     undisturbed = [call for span in calm for call in _begun_in(span, calls)]
+    stalls = [note for note in notes if note.stalled_ns]
+    seconds = sum(ended - began for began, ended in calm) / SECOND
     return [
-        *_missed_rate(options, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
+        *(note.text for note in stalls[:1]),
+        *(() if stalls else _missed_rate(options, len(undisturbed), seconds)),
         *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.suffered, calls),
         *(note.text for note in notes if note.text.startswith(UNANSWERED)),

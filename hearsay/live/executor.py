@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, assert_never
 
@@ -37,7 +37,8 @@ from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Occurrence
 from hearsay.system_under_test.names import NodeId
 from hearsay.systems.base import OperationClient, RunningSystem
-from hearsay.wall_clock import RunClock, monotonic_ns
+from hearsay.systems.supervisor.supervisor import AFTERMATH_NS
+from hearsay.wall_clock import RunClock, loop_deadline, monotonic_ns
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
@@ -93,6 +94,7 @@ class LiveRun:
         self._input = asyncio.Event()
         self._wait_until = Nanos(0)
         self._stalled_ns = stalled_ns()
+        self._is_stall_over: Callable[[], bool] = lambda: True
         self._failure: BaseException | None = None
         self._problem: str | None = None
         self._interrupts: set[str] = set()
@@ -144,7 +146,8 @@ class LiveRun:
 
     def log_alarmed(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""
-        self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now()))
+        excuse = self._excuse(NodeId(node))
+        self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now(), excuse))
 
     def notice(self, event: Occurrence) -> None:
         """Fire the faults that wait for ``event``."""
@@ -170,7 +173,15 @@ class LiveRun:
         known, self._stalled_ns = self._stalled_ns, stalled_ns()
         if self._stalled_ns == known:
             return []
+        self._is_stall_over = loop_deadline(AFTERMATH_NS / 1e9)
         return [*self._driver.record_stall(self._stalled_ns - known, self._clock.now())]
+
+    def _excuse(self, *nodes: NodeId) -> str:
+        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
+        self._obey(self._allow_for_stalls())
+        if not self._is_stall_over():
+            return "Hearsay had not run for a while, and so had held up links and system calls"
+        return self._system.excuse(*nodes)
 
     def _obey(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""
@@ -270,11 +281,11 @@ class LiveRun:
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
                 settled, detail, who = await self._system.settle(seconds)
-                excuse = "" if settled else self._system.excuse(*self._system.nodes)
+                excuse = "" if settled else self._excuse(*self._system.nodes)
                 self._tell(self._driver.record_settling(settled, detail, now(), who, excuse))
             case _:
                 assert_never(step)
 
     def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
-        excuse = self._system.excuse(NodeId(node))
+        excuse = self._excuse(NodeId(node))
         self._tell(self._driver.node_died(node, status, last_lines, self._clock.now(), excuse))

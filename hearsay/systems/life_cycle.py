@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
+from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.names import NodeId
@@ -26,6 +27,7 @@ from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import System, overrides
 from hearsay.systems.launching import require_launched
 from hearsay.systems.links import Linked
+from hearsay.systems.logs import LoggedLine
 from hearsay.systems.polling import Polling
 from hearsay.wall_clock import loop_deadline, pause
 
@@ -262,6 +264,8 @@ class LifeCycle(Linked, Machines, Operator):
             if node in self._crashes:
                 await self._crashes[node].disarm()
             self._forget_disk_errors(node)
+            if node in self._disks:
+                self._disks[node].has_failed = False
         seconds = max(self.guarded.system.start_timeout_s, self.patience_s)
         if member.process is not None:
             member.process.start_timeout_s = seconds
@@ -285,6 +289,8 @@ class LifeCycle(Linked, Machines, Operator):
         if self._has_refused(death) or self._has_departed(death.name):
             return
         node, farewell = NodeId(death.name), "\n".join(death.last_log_lines)
+        if node in self._disks:  # The node may have served on for a while, in spite of the error.
+            self._disks[node].hear(LoggedLine(node=node, text=fatal_line(death.last_log_lines)))
         if self._had_disk_error(node):
             if self.on_death is not None and not self._disks[node].conditions:
                 self._tell(node, f"{node} {death.cause} after an injected disk error")

@@ -107,13 +107,19 @@ class NodeDied(
     excuse: str = ""
 
 
-class LogAlarm(Struct, frozen=True, kw_only=True, tag_field="event", tag="log_alarm"):
-    """A node has logged ``line``, which matches the forbidden ``pattern``."""
+class LogAlarm(
+    Struct, frozen=True, kw_only=True, tag_field="event", tag="log_alarm", omit_defaults=True
+):
+    """A node has logged ``line``, which matches the forbidden ``pattern``.
+
+    An ``excuse`` says why Hearsay itself may have caused that.
+    """
 
     time: Nanos
     node: str
     line: str
     pattern: str
+    excuse: str = ""
 
 
 class Wait(Struct, frozen=True):

@@ -79,15 +79,15 @@ def descends_from(ancestor: int) -> bool:
     return pid == ancestor != 0  # That number stands for any process of another namespace.
 
 
-def writing(root: int) -> list[Path]:
-    """Return the file behind each descriptor through which descendants of ``root`` can write."""
-    found: list[Path] = []
+def writing(root: int, file: Path) -> set[tuple[int, int]]:
+    """Return each (process, descriptor) by which descendants of ``root`` can write ``file``."""
+    found: set[tuple[int, int]] = set()
 
     def look(process: Path) -> None:
         for link in (process / "fd").iterdir():
             with suppress(FileNotFoundError):  # It has been closed.
-                if link.lstat().st_mode & S_IWUSR:
-                    found.append(link.readlink())
+                if link.lstat().st_mode & S_IWUSR and link.samefile(file):
+                    found.add((int(process.name), int(link.name)))
 
     for member in living(root)[1:]:
         with suppress(OSError):  # The process has ended.

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Inconclusive, Invalid
-from hearsay.histories.cluster.event import Event, NodeDied, Settled
+from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied, Settled
 from hearsay.histories.op import Nanos
 
 SETTLED = Settled(time=Nanos(9), settled=True, detail="")
@@ -16,12 +16,22 @@ def death(excuse: str) -> NodeDied:
     return NodeDied(time=Nanos(1), node="n0", status="exit 1", last_lines=(), excuse=excuse)
 
 
+def alarm(excuse: str) -> LogAlarm:
+    return LogAlarm(time=Nanos(1), node="n0", line="panic", pattern="panic", excuse=excuse)
+
+
 def stuck(excuse: str) -> Settled:
     return Settled(time=Nanos(9), settled=False, detail="n0 hangs", excuse=excuse)
 
 
 @pytest.mark.parametrize(
-    "events", [[death("EINTR"), SETTLED], [death("EINTR"), stuck("")], [stuck("EINTR")]]
+    "events",
+    [
+        [death("EINTR"), SETTLED],
+        [death("EINTR"), stuck("")],
+        [stuck("EINTR")],
+        [alarm("EINTR"), SETTLED],
+    ],
 )
 def test_excused_trouble_is_inconclusive_and_names_the_cause(events: list[Event]) -> None:
     verdict = check_liveness(events, {})
@@ -29,6 +39,6 @@ def test_excused_trouble_is_inconclusive_and_names_the_cause(events: list[Event]
     assert "EINTR" in verdict.detail
 
 
-@pytest.mark.parametrize("events", [[death("EINTR"), death(""), SETTLED], [stuck("")]])
+@pytest.mark.parametrize("events", [[death("EINTR"), death(""), SETTLED], [stuck("")], [alarm("")]])
 def test_other_trouble_is_invalid(events: list[Event]) -> None:
     assert isinstance(check_liveness(events, {}), Invalid)

@@ -51,6 +51,7 @@ class Deadlines:
         Trap("clock_nanosleep"),
         *(Trap(name).when(1, _ABSOLUTE) for name in ("timerfd_settime", "timer_settime")),
         Trap("futex_waitv").when(3),
+        *(Trap(name).when(4) for name in ("mq_timedsend", "mq_timedreceive")),
     )
 
     def __init__(self, clocks: LeasedTime, *, may_slow_down: bool) -> None:
@@ -100,10 +101,9 @@ class Deadlines:
     def _wait(self, call: SystemCall, clock: int, deadline: int) -> Decision:
         if (now := self._clocks.read(clock)) is None:
             return None
-        # A wait on the wall clock may seem to end early: it could have been set back just then.
-        if self._is_right(clock) and (
-            clock in WALL_CLOCKS or self._is_never_early(now, deadline - now.shown)
-        ):
+        left = deadline - now.shown
+        is_safe = left <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left)
+        if is_safe and self._is_right(clock):
             return None
         return _Wait(call, self._clocks, clock, deadline).look()
 

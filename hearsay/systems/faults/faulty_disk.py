@@ -58,6 +58,7 @@ class FaultyDisk:
         failed_at: When the node last got an error or logged one, by ``monotonic_ns``, or when its
             disk was repaired after that. It may rightly die of the error until it has recovered;
             then this is ``None``.
+        has_failed: True if the node's present or last process has got an error.
     """
 
     def __init__(
@@ -69,6 +70,7 @@ class FaultyDisk:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
         self.failed_at: int | None = None
+        self.has_failed = False
         self._errors: set[int] = set()
         self._on_failed_sync = on_failed_sync
         self._directory = directory
@@ -114,7 +116,7 @@ class FaultyDisk:
                 return None
             for each in concerned:
                 if error := _error(each, call):
-                    self.failed_at = monotonic_ns()
+                    self.failed_at, self.has_failed = monotonic_ns(), True
                     self._errors.add(error)
                     if isinstance(each.condition, FailingSync) and self._on_failed_sync:
                         self._on_failed_sync(call)

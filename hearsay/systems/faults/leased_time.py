@@ -19,6 +19,7 @@ import errno
 import os
 import struct
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -51,6 +52,10 @@ LEASE_NS: Final = 100 * MS
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
+_EARLY: Final = (
+    "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
+    " may have ended too early"
+)
 
 
 class ClockReading(NamedTuple):
@@ -68,8 +73,11 @@ class ClockReading(NamedTuple):
 class LeasedTime:
     """The supervisor's handler that gives the processes of one node the time of a ``Deviation``."""
 
-    traps: Final = (Trap("arch_prctl"), Trap("clock_gettime").unless(2, ASK))
-    """The second is for programs that do not use the vDSO for every reading."""
+    traps: Final = (
+        Trap("arch_prctl"),
+        # A program need not use the vDSO for every reading.  The stub's own calls are spared.
+        *(Trap("clock_gettime").unless(2, ASK), Trap("gettimeofday").when(0), Trap("time")),
+    )
 
     def __init__(self, deviation: Deviation) -> None:
         self._deviation = deviation
@@ -86,13 +94,16 @@ class LeasedTime:
 
     def handle(self, call: SystemCall) -> Answer | None:
         request, address = call.arguments[:2]
-        if call.name == "clock_gettime":
-            return self._tell_time(call, request & 0xFFFF_FFFF, address)
+        if call.name != "arch_prctl":
+            return self._tell_time(call)
         if request == _ARCH_SET_FS:
             _apply(self._patch, call)
         if request != ASK:
             return None
-        lease = self._grant()[0].pack()
+        granted, _ = self._grant()
+        if granted.ppm < 0:
+            call.side_effect = _EARLY
+        lease = granted.pack()
         with call.memory() as memory:
             if os.pread(memory, len(lease), address) != lease:  # Or another thread asked first.
                 # The stub reads `until` before and after the rest, and so notices a torn lease.
@@ -109,14 +120,24 @@ class LeasedTime:
         shown = lease.shown(now, is_wall=clock in WALL_CLOCKS)
         return ClockReading(origin + shown, origin + now, lease.ppm, lease.until - now)
 
-    def _tell_time(self, call: SystemCall, clock: int, address: int) -> Answer | None:
+    def _tell_time(self, call: SystemCall) -> Answer | None:
+        first, second, *_ = call.arguments
+        clock = first & 0xFFFF_FFFF if call.name == "clock_gettime" else time.CLOCK_REALTIME
         if (reading := self.read(clock)) is None:
             return None
+        seconds, nanoseconds = divmod(reading.shown, SECOND)
+        results = {
+            "clock_gettime": {second: TIMESPEC.pack(seconds, nanoseconds)},
+            "gettimeofday": {first: TIMESPEC.pack(seconds, nanoseconds // 1000), second: bytes(8)},
+            "time": {first: struct.pack("=q", seconds)},
+        }
         try:
-            call.write(address, TIMESPEC.pack(*divmod(reading.shown, SECOND)))
+            for address, result in results[call.name].items():
+                if address:
+                    call.write(address, result)
         except OSError:
             return Answer(errno.EFAULT)
-        return Answer()
+        return Answer(value=seconds if call.name == "time" else 0)
 
     def _grant(self) -> tuple[TimeLease, int]:
         """Return the present lease and the true time; note that the node reads its clock."""

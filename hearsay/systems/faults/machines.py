@@ -183,6 +183,8 @@ class Machines(Damaged):
                 return f"Hearsay may have caused the trouble of {node}: {what}"
             if self._had_disk_error(node):
                 return f"{node} may still be shutting down after an injected disk error"
+            if node in self._disks and self._disks[node].has_failed and not self._runs(node):
+                return f"{node} had seemed to recover from an injected disk error, but may not have"
         return ""
 
     # --- crashes ---------------------------------------------------------------

@@ -28,6 +28,7 @@ RENAMES: Final = ("rename", "renameat", "renameat2")
 _DESCRIPTOR: Final[Mapping[str, int]] = {
     **dict.fromkeys((*WRITES, "fsync", "fdatasync", "syncfs", "ftruncate", "fallocate"), 0),
     **dict.fromkeys(("splice", "copy_file_range"), 2),
+    **dict.fromkeys(("fcntl", "fadvise64"), 0),
     "mmap": 4,
 }
 """Which argument of a call is the descriptor of the file that it changes."""

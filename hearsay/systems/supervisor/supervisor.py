@@ -178,7 +178,9 @@ class Supervisor:
                         decision = handler.handle(call)
         except OSError as error:
             if listener.waits(cookie):
-                self._fail(OutOfControl(f"cannot supervise {call.name} of {self._node}: {error}"))
+                remedy = "; run as root" * isinstance(error, PermissionError)
+                why = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
+                self._fail(OutOfControl(why))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.
             self._fail(error)
         if call.side_effect:

@@ -1,19 +1,21 @@
 """What the disk certainly holds of one file: a copy that is brought up to date at each sync.
 
 1. A write through an O_DSYNC descriptor is a sync of the sectors that it covers, and of no others.
+   It also makes the file's size durable.
 2. After a failed sync, Linux counts the pages that it could not write as clean. They can still be
    read, but later syncs skip them until they are written again (Rebello et al., ATC 2020).
 """
 
 from __future__ import annotations
 
+import fcntl
 import math
 import os
 import random
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -31,6 +33,7 @@ BURST_S: Final = 2.0
 _COST_MIN_BYTES: Final = 1 << 18
 """What the system calls of one update are worth, however small the file is."""
 _END: Final = sys.maxsize
+_GET_FLAGS, _SYNC_FLAG = 0x80086601, 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,8 +50,6 @@ class DurableCopy:
     Attributes:
         pin: Leads to the file.
         is_behind: The file was synced after the copy was made, so that it must not be rolled back.
-        is_resized: The node has changed the file's size or layout since its last sync.
-        is_mapped: The node may write to the file without any system call.
     """
 
     def __init__(self, path: Path, store: Path) -> None:
@@ -60,7 +61,10 @@ class DurableCopy:
         except OSError:
             os.close(self.pin)
             raise
-        self.is_behind = self.is_resized = self.is_mapped = False
+        self.is_behind = False
+        self._intact_until: int | None = None
+        """If the file was resized since its last sync: the offset from which on it was cut."""
+        self._may_skip = True
         self._paid_until = -math.inf
         self._under_way: dict[SystemCall, range] = {}
         """The durable writes that the kernel may still be busy with."""
@@ -75,30 +79,42 @@ class DurableCopy:
 
     def update(self, now: float) -> None:
         with self._opened() as file:
-            self._skipped = {
-                at: page
-                for at, page in self._skipped.items()
-                if _page(file, at) == page and not self.is_mapped
-            }
+            self._skipped = {at: it for at, it in self._skipped.items() if _page(file, at) == it}
             on_disk = {at: _page(self._copy, at) for at in self._skipped}
             cost = max(_COST_MIN_BYTES, inodes.mirror(file, self._copy))
         size = os.fstat(self._copy).st_size
         for at, page in on_disk.items():
             inodes.write_at(self._copy, page[: max(0, size - at)], at)
         self._paid_until = max(self._paid_until, now - BURST_S) + cost / BYTES_PER_S
-        self.is_behind = self.is_resized = False
+        self.is_behind, self._intact_until = False, None
 
     def fail_sync(self) -> None:
         """Let later syncs skip the pages that are unsynced now."""
         self.settle()
-        if not self.is_behind:  # Otherwise it is unknown which ones these are.
+        if self._may_skip and not self.is_behind:  # If it is, nobody knows which ones these are.
             with self._opened() as file:
                 pages = {at - at % PAGE for at in self._changed(file)}
                 self._skipped |= {at: _page(file, at) for at in pages}
 
+    def skip_nothing(self) -> None:
+        """Let failed syncs have written their pages after all, which a disk may do, too."""
+        self._may_skip = False
+        while self._skipped:
+            at, _ = self._skipped.popitem()
+            self._keep(range(at, at + PAGE))
+
+    def resize(self, intact_until: int = _END) -> None:
+        """Note that the node is about to change the size, and all from ``intact_until`` on."""
+        if self._intact_until is None or intact_until < self._intact_until:
+            self._intact_until = intact_until
+
     def write(self, call: SystemCall, span: WriteSpan) -> None:
         """Note a write that is about to be made."""
         self.settle(call.thread)
+        if span.is_durable and self._intact_until is not None:
+            os.ftruncate(self._copy, os.fstat(self.pin).st_size)
+            self._keep(range(self._intact_until, _END))
+            self._intact_until = None
         covered = range(span.start, span.start + span.length)
         if span.place == "unknown":
             covered = range(_END)
@@ -125,7 +141,12 @@ class DurableCopy:
         with inodes.unlocked(path) as file:
             for covered in (*self._under_way.values(), *self._queued):
                 self._keep(covered)
-            synced_size, size = os.fstat(self._copy).st_size, os.fstat(file).st_size
+            if _is_always_synced(file):
+                return None
+            cut, synced_size = self._intact_until, os.fstat(self._copy).st_size
+            if torn and cut is not None and cut < synced_size and rng.choice((True, False)):
+                os.ftruncate(self._copy, synced_size := cut)  # It may come before any new data.
+            size = os.fstat(file).st_size
             changed = list(self._changed(file))
             if not changed and size == synced_size:
                 return None
@@ -156,6 +177,14 @@ class DurableCopy:
             for at in range(0, len(new), SECTOR) if new != old else ():
                 if new[at : at + SECTOR] != old[at : at + SECTOR]:
                     yield offset + at
+
+
+def _is_always_synced(file: int) -> bool:
+    """Return whether ``chattr +S`` or the mount's option "sync" makes each write durable."""
+    flags = bytearray(8)
+    with suppress(OSError):  # The file system has no such flags.
+        fcntl.ioctl(file, _GET_FLAGS, flags)
+    return bool(flags[0] & _SYNC_FLAG or os.fstatvfs(file).f_flag & os.ST_SYNCHRONOUS)
 
 
 def _page(file: int, at: int) -> bytes:

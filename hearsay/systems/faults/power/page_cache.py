@@ -28,7 +28,6 @@ from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.systems.faults.power.durable_copy import DurableCopy, Loss
 from hearsay.systems.faults.power.entries import DurableEntries
 from hearsay.systems.faults.power.inodes import Inode, inode_of, status_of
-from hearsay.systems.supervisor.call import SystemCall, WriteSpan
 
 _BEHIND: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
@@ -126,21 +125,11 @@ class PageCache:
         if moves and self._entries is not None and self._is_within_reach(new):
             self._entries.move(old, new)
 
-    def copy_of(self, inode: Inode) -> DurableCopy | None:
-        return self._copies.get(inode)
-
-    def write(self, inode: Inode, call: SystemCall, span: WriteSpan) -> None:
-        """Note that the node is about to write to a file that is watched."""
-        if span.is_durable and self._copies[inode].is_resized:
-            self.sync([inode], at_any_cost=True)  # The write takes the file's metadata along.
+    def change(self, inode: Inode, how: Callable[[DurableCopy], None]) -> None:
+        """Apply ``how`` to the copy of a file, if it is watched."""
         if inode in self._copies:
             with self._trying(inode):
-                self._copies[inode].write(call, span)
-
-    def fail_sync(self, inode: Inode) -> None:
-        if inode in self._copies:
-            with self._trying(inode):
-                self._copies[inode].fail_sync()
+                how(self._copies[inode])
 
     def sync(self, files: Iterable[Inode], *, at_any_cost: bool) -> None:
         """Count the files as synced.  A copy that is too dear just now is left for ``catch_up``."""
@@ -222,8 +211,7 @@ class PageCache:
 
     def _settle(self) -> None:
         for inode in self.watched:
-            with self._trying(inode):
-                self._copies[inode].settle()
+            self.change(inode, DurableCopy.settle)
 
     def _watch(self, path: Path, status: os.stat_result, *, is_new: bool) -> None:
         inode = inode_of(status)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import fcntl
 import math
 import mmap
 import os
@@ -12,14 +13,17 @@ import re
 import stat
 import sys
 import threading
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from hearsay.mounts import walk
 from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.system_under_test.processes import tree
 from hearsay.systems.faults.globs import name_in
+from hearsay.systems.faults.power.durable_copy import DurableCopy
 from hearsay.systems.faults.power.inodes import Inode, inode_of, status_of
 from hearsay.systems.faults.power.page_cache import PageCache
 from hearsay.systems.interface.system import System
@@ -37,8 +41,21 @@ ever catch a program that answers before its sync is through.
 
 _TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
 _LINKS: Final = ("link", "linkat")
-_RESIZES: Final = ("ftruncate", "fallocate")
-_SCRATCH: Final = re.compile(r"^/(dev|proc|sys)/|/hsperfdata_|/__pycache__/")
+_TRAPS: Final = (
+    *traps_of((*SYNCS, *WRITES, *RENAMES, *_LINKS, "truncate", "ftruncate", "fallocate")),
+    *traps_of(("openat2", "creat", "io_submit", "io_uring_setup")),
+    *(Trap("open").when(1, _TO_WRITE), Trap("openat").when(2, _TO_WRITE)),
+)
+_PAST_THE_CACHE: Final = (
+    Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
+    *(Trap("open").when(1, os.O_DIRECT), Trap("openat").when(2, os.O_DIRECT)),
+    Trap("fcntl").when(1, fcntl.F_SETFL).when(2, os.O_DIRECT),
+    Trap("fadvise64").when(3, os.POSIX_FADV_DONTNEED),
+)
+"""After these calls a node may write pages again unseen, or take what it reads for the disk's."""
+_KEEP_SIZE: Final = 1
+"""The only mode of ``fallocate`` that changes no data."""
+_SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/")
 """Files outside a node's directory that its runtime writes, and that hold no data."""
 _NO_IO_URING: Final = (
     "Hearsay refused it io_uring (ENOSYS), because a power loss could not see the syncs in there"
@@ -58,18 +75,12 @@ async def fail_together(supplies: Sequence[PowerSupply]) -> None:
 class PowerSupply:
     """The power of one node over all its lives: a ``Handler``.  Any thread may call its methods."""
 
-    traps: Final = (
-        *traps_of((*SYNCS, *WRITES, *_RESIZES, *RENAMES, *_LINKS)),
-        *traps_of(("openat2", "creat", "truncate", "io_submit", "io_uring_setup")),
-        *(Trap("open").when(1, _TO_WRITE), Trap("openat").when(2, _TO_WRITE)),
-        Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
-    )
-
     def __init__(self, directory: Path, system: System, *, syncs_fail: bool = False) -> None:
         """Supply the node of ``system`` whose files are in ``directory``.
 
         If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
         """
+        self.traps: Final = (*_TRAPS, *(_PAST_THE_CACHE if syncs_fail else ()))
         self._directory = directory = directory.resolve()
         self._patterns = tuple(system.files)
         self._cache = PageCache(
@@ -77,6 +88,8 @@ class PowerSupply:
         )
         self._lock = threading.Lock()
         self._syncs_fail = syncs_fail
+        self._untold: set[tuple[int, int | None]] = set()
+        """The other descriptors of a file whose sync has failed, as (process, number)."""
         self._follows_writes = False
         self._is_failing = False
         self._is_blind = False
@@ -131,14 +144,14 @@ class PowerSupply:
 
     def fail_sync(self, call: SystemCall) -> None:
         """Note that ``call``, a sync of one file, has failed."""
-        # Linux would report the failure through every descriptor of the file, and not just one.
-        if call.descriptor is None or tree.writing(os.getpid()).count(Path(call.paths[0])) > 1:
+        if call.name not in ("fsync", "fdatasync") or (status := call.status()) is None:
             return
+        writers = tree.writing(os.getpid(), Path(call.paths[0]))
         with self._lock:
-            self._cache.find_created()
+            self._untold |= writers - {(call.process(), call.descriptor)}
             self._follows_writes = True
-            for inode in self._synced_by(call) if call.name != "syncfs" else ():
-                self._cache.fail_sync(inode)
+            self._cache.find_created()
+            self._cache.change(inode_of(status), DurableCopy.fail_sync)
 
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
@@ -172,11 +185,7 @@ class PowerSupply:
     def _note(self, call: SystemCall) -> None:
         cache = self._cache
         if call.name in SYNCS:
-            cache.sync(self._synced_by(call), at_any_cost=self._is_failing or self._syncs_fail)
-            if call.name in ("sync", "syncfs"):
-                cache.sync_directory(None)
-            elif (status := call.status()) is not None and stat.S_ISDIR(status.st_mode):
-                cache.sync_directory(inode_of(status))
+            self._note_sync(call)
         elif call.descriptor is not None:
             if (status := call.status()) is not None:
                 self._note_change(call, status)
@@ -186,37 +195,78 @@ class PowerSupply:
         else:
             flags = _open_flags(call)
             self._follows_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
-            if call.paths and flags & _TO_WRITE:
-                cache.open(path := Path(call.paths[0]), creates=bool(flags & os.O_CREAT))
+            for path in map(Path, call.paths):
+                if flags & _TO_WRITE:
+                    cache.open(path, creates=bool(flags & os.O_CREAT))
                 if flags & os.O_TRUNC and (status := status_of(path)) is not None:
                     self._note_change(call, status)
+                if flags & os.O_DIRECT and (status := status_of(path)) is not None:
+                    cache.change(inode_of(status), DurableCopy.skip_nothing)
+
+    def _note_sync(self, call: SystemCall) -> None:
+        cache, synced = self._cache, self._synced_by(call)
+        # Linux reports a failure through every descriptor of the file, but we did so only once.
+        if self._untold and (call.process(), call.descriptor) in self._untold:
+            for inode in synced:
+                cache.change(inode, DurableCopy.skip_nothing)
+        cache.sync(synced, at_any_cost=self._is_failing or self._syncs_fail)
+        if self._is_for_all(call):
+            cache.sync_directory(None)
+        elif (status := call.status()) is not None and stat.S_ISDIR(status.st_mode):
+            cache.sync_directory(inode_of(status))
 
     def _note_change(self, call: SystemCall, status: os.stat_result) -> None:
-        if (copy := self._cache.copy_of(inode_of(status))) is None:
+        if not stat.S_ISREG(status.st_mode):
             return
-        if call.name in WRITES:
-            self._follows_writes = True
-            self._cache.write(inode_of(status), call, call.span(status.st_size))
-        elif call.name == "mmap":
-            copy.is_mapped = True
-        else:
-            copy.is_resized = True
+        _, second, third, *_ = call.arguments
+        how: Callable[[DurableCopy], None]
+        match call.name:
+            case name if name in WRITES:
+                self._follows_writes = True
+                how = partial(DurableCopy.write, call=call, span=call.span(status.st_size))
+            case "mmap" | "fcntl" | "fadvise64":
+                how = DurableCopy.skip_nothing
+            case "fallocate" if second & ~_KEEP_SIZE:
+                how = partial(DurableCopy.resize, intact_until=third)
+            case "fallocate":
+                how = DurableCopy.resize
+            case name:
+                size = second if name in ("truncate", "ftruncate") else 0
+                is_cut = size < status.st_size
+                how = (
+                    partial(DurableCopy.resize, intact_until=size) if is_cut else DurableCopy.resize
+                )
+        if call.name != "fcntl" or second == fcntl.F_SETFL:
+            self._cache.change(inode_of(status), how)
 
     def _synced_by(self, call: SystemCall) -> Collection[Inode]:
-        if call.name in ("sync", "syncfs"):
+        if self._is_for_all(call):
             return self._cache.watched
-        if call.name == "msync":
+        if call.name == "msync" and not call.arguments[0] % mmap.PAGESIZE:  # Else it fails.
             mapped = _mapped_inode_numbers(call)
             return [inode for inode in self._cache.watched if inode[1] in mapped]
-        return [] if (status := call.status()) is None else [inode_of(status)]
+        is_for_one = call.name in ("fsync", "fdatasync")
+        return [inode_of(status)] if is_for_one and (status := call.status()) is not None else []
+
+    def _is_for_all(self, call: SystemCall) -> bool:
+        """Return whether ``call`` syncs the whole file system of the node's directory."""
+        if call.name == "syncfs" and (status := call.status()) is not None:
+            return status.st_dev == self._directory.stat().st_dev
+        return call.name == "sync"
 
     def _is_chosen(self, path: Path) -> bool:
         if path.is_relative_to(self._directory):
             name = name_in(self._directory, str(path))
             return name is not None and any(matches(name, glob) for glob in self._patterns)
-        # Unless the system says where its data are, they may be anywhere.
-        is_trace = path == self._directory.with_suffix(".jsonl")
-        return self._patterns == System.files and not (is_trace or _SCRATCH.search(str(path)))
+        if self._patterns == System.files:  # The data may be anywhere.
+            return path != self._directory.with_suffix(".jsonl") and not _SCRATCH.search(str(path))
+        links = (link for link, it in walk(self._directory).items() if stat.S_ISLNK(it.st_mode))
+        targets = ((link, Path(os.path.realpath(link))) for link in links)
+        return any(
+            self._is_chosen(link / path.relative_to(target))
+            for link, target in targets
+            if path.is_relative_to(target)
+        )
 
 
 def _open_flags(call: SystemCall) -> int:

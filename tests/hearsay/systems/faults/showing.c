@@ -1,6 +1,7 @@
 /* For each line of input, print the seconds that time, gettimeofday and both clocks show.
  *
- * "fork" goes on in a forked child.  "watch" starts threads that read the monotonic clock all the
+ * "raw" does without the vDSO.  "fork" goes on in a forked child.
+ * "watch" starts threads that read the monotonic clock all the
  * time, by the vDSO and by the system call, and abort if it goes back or leaps by a minute.  The
  * other words first wait in some way, and abort unless that ends as it would on Linux.
  */
@@ -87,6 +88,7 @@ int main(void) {
         pthread_t thread;
         struct timeval day;
         line[strlen(line) - 1] = 0;
+        int is_raw = !strcmp(line, "raw");
         if (!strcmp(line, "fork")) {
             if (fork()) return wait(NULL) < 0;
         } else if (!strcmp(line, "watch")) {
@@ -98,12 +100,15 @@ int main(void) {
             timer_settime(timer, TIMER_ABSTIME, &(struct itimerspec){0}, NULL);
         } else if (!strcmp(line, "post") || !strcmp(line, "signal")) {
             wait_a_day(*line == 's');
-        } else if (*line) {
+        } else if (!strcmp(line, "a day")) {
+            assert(sem_timedwait(&semaphore, &(struct timespec){time(NULL) + 86400, 0}));
+        } else if (*line && !is_raw) {
             time_out(line, CLOCK_REALTIME);
             time_out(line, CLOCK_MONOTONIC);
         }
         gettimeofday(&day, NULL);
-        printf("%ld %ld.%06ld %lde-9 %lde-9\n", time(NULL), day.tv_sec, day.tv_usec,
-               now(CLOCK_REALTIME, 0), now(CLOCK_MONOTONIC, 0));
+        if (is_raw) syscall(SYS_gettimeofday, &day, NULL);
+        printf("%ld %ld.%06ld %lde-9 %lde-9\n", is_raw ? syscall(SYS_time, NULL) : time(NULL),
+               day.tv_sec, day.tv_usec, now(CLOCK_REALTIME, is_raw), now(CLOCK_MONOTONIC, is_raw));
     }
 }

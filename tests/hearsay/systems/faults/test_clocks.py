@@ -21,7 +21,7 @@ from hearsay.systems.faults.clocks import NodeClock
 from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.supervisor.supervisor import Supervisor
 from hearsay.wall_clock import monotonic_ns, utc_now
-from tests.processes import TIMEOUT_S
+from tests.processes import TIMEOUT_S, eventually
 
 HOUR = 3_600 * SECOND
 """The unit of all offsets here, so that no delay of a test can be taken for one."""
@@ -124,7 +124,7 @@ async def test_static_program_and_its_forked_child_show_the_wrong_time(
         await clock.impose(Bumped(2 * HOUR))
         assert await program.hours_ahead("fork") == [2, 2, 2, 0]
         await clock.impose(Skewed(-5 * HOUR))
-        assert await program.hours_ahead() == [-3, -3, -3, 0]
+        assert await program.hours_ahead() == await program.hours_ahead("raw") == [-3, -3, -3, 0]
         assert await clock.lift(Skewed(-5 * HOUR)) == read_as("was off by -10,800,000 ms")
         assert await program.hours_ahead() == [2, 2, 2, 0]
 
@@ -140,7 +140,15 @@ async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
     async with running(clock, [static]) as program:
         for way in ("condition", "until", "sleep", "timerfd", "post"):
             await program.shown(way)
-        assert not program.supervisor.side_effect
+        assert ("ran slow" in program.supervisor.side_effect) == (wrong == SLOW)
+
+
+async def test_a_jump_ends_a_wait_that_began_before_it(clock: NodeClock, static: str) -> None:
+    async with running(clock, [static]) as program:
+        waiting = asyncio.create_task(program.hours_ahead("a day"))
+        await asyncio.to_thread(eventually, lambda: bool(program.supervisor._held))
+        await clock.impose(Skewed(25 * HOUR))
+        assert await waiting == [25, 25, 25, 0]
 
 
 async def test_a_signal_ends_a_wait_that_the_supervisor_holds(

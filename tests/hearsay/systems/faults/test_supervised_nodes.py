@@ -116,6 +116,7 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         os.kill(process_of(system).pid, signal.SIGKILL)
         await process_of(system).ended()
         assert blamed == ["alarm", "death"] * is_blamed
+        assert bool(system.excuse(N0)) == is_blamed, "so the death is at most inconclusive"
         assert list(system.starting()) == [N0] * (not is_blamed)
 
 

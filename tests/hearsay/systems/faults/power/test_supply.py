@@ -86,6 +86,19 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         {"a": b"A" * 600 * 24},
     ),
     "O_DSYNC after a truncation": ("new('old', b'A', O_DSYNC | O_TRUNC)", {"old": b"A"}),
+    "O_DSYNC for a header, after growing": (
+        "f = new('a'); ftruncate(f, 1024); pwrite(f, b'x', 512); new('a', b'A', O_DSYNC)",
+        {"a": b"A".ljust(1024, b"\0")},
+    ),
+    "msync of an odd address": (
+        _MAPPED + "import ctypes as c; at = c.byref(c.c_char.from_buffer(m), 1)\n"
+        "assert libc().msync(at, 3, 4) == -1",
+        {"a": b"...."},
+    ),
+    "syncfs of another file system": (
+        "new('a', b'x'); libc().syncfs(open('/proc', 0))",
+        {"a": b""},
+    ),
     "O_DSYNC on a duplicate": ("write(dup(new('a', b'A', O_DSYNC)), b'B')", {"a": b"AB"}),
     "O_DSYNC, opened through /dev/fd": (
         "write(open(f'/dev/fd/{new(\"a\")}', O_WRONLY | O_DSYNC), b'AA')",
@@ -226,6 +239,24 @@ def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it
     assert machine.cut().effect is effect
 
 
+def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
+    with machine_in(tmp_path, files=("d/**", "meta")) as machine:
+        machine.run("mkdir('../v'); symlink('../v', 'd'); new('meta', b'x'); new('../log', b'x')")
+        assert machine.cut().effect
+        machine.run("new('meta', b'x'); new('d/a', b'x')")
+        assert machine.cut().effect is False
+
+
+def test_a_torn_loss_may_leave_a_file_empty_that_was_being_replaced(machine: Machine) -> None:
+    left = set()
+    for seed in range(2):
+        (machine.directory / "old").write_bytes(b"old")
+        machine.run("new('old', b'new', O_TRUNC)")
+        machine.cut(torn=True, seed=seed)
+        left.add(machine.files()["old"])
+    assert left == {b"old", b""}
+
+
 def test_only_the_named_files_are_hit(tmp_path: Path) -> None:
     with machine_in(tmp_path, files=("*.log",)) as machine:
         machine.run("for name in ('a.log', 'a.conf', 'server.log'): new(name, b'x')")
@@ -306,8 +337,14 @@ _FAILS = "f = new('a', b'A' * 4096); assert libc().fsync(f) == -1"
         ([_FAILS, "synced('a', b'A')"], _A),
         ([_FAILS, "import mmap; m = mmap.mmap(new('a'), 0); m[0] = m[0]; m.flush()"], _A),
         ([f"other = new('a'); {_FAILS}; fsync(other)"], _A),
+        ([f"unused = new('a'); {_FAILS}; fsync(f)"], _HOLE),
+        ([_FAILS, "posix_fadvise(new('a'), 0, 0, POSIX_FADV_DONTNEED)"], _A),
+        ([_FAILS, "libc().open(b'a', O_DIRECT)"], _A),
     ],
-    ids=["retried", "restarted", "rewritten", "page rewritten", "mapped", "not told"],
+    ids=[
+        *("retried", "restarted", "rewritten", "page rewritten", "mapped", "not told"),
+        *("told", "evicted", "read directly"),
+    ],
 )
 def test_the_pages_of_a_failed_sync_become_durable_only_if_they_are_written_again(
     machine: Machine, lives: list[str], survivor: bytes
