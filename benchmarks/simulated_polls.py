@@ -59,7 +59,7 @@ class SimulatedPolling:
             resume(self._follow(cluster, node))
 
     def await_rest(self) -> None:
-        """Go on polling after the run while statuses look wrong, as a live run does."""
+        """Go on polling after the run while answers look wrong, as a live run does."""
         scheduler = self._cluster.scheduler
         deadline = scheduler.now + RESTING_MAX_NS
         while self._doubts and scheduler.now < deadline:
@@ -97,6 +97,7 @@ class SimulatedPolling:
             tail = [e for e in self._log(life.host.node) if not head or e.index > head[-1].index]
             kept, added = difference(self._logs.get(name, ()), head + tail)
             self._logs[name] = head + tail
+            self._doubts.note_log(name, head + tail)
             poll = LogPoll(
                 node=name, life=len(lives), asked=asked, answered=now, kept=kept, added=added
             )

@@ -64,16 +64,13 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
             f"none of the {len(last.ops):,} final reads was answered, though every fault was"
             f" healed; most frequent reason: {reasons_of(last)[0].text}"
         )
-    if problems and not malformed:
-        return Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))
-    if not malformed and (why := _mostly_unknown(history, events)):
-        return Inconclusive(Cause.INCOMPLETE_EVIDENCE, why)
-    return conclude(
-        malformed,
-        Observations(
-            used=len(answered), what="kind of call" if len(answered) == 1 else "kinds of calls"
-        ),
-    )
+    undecided = None
+    if problems:
+        undecided = Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))
+    elif why := _mostly_unknown(history, events):
+        undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, why)
+    what = "kind of call" if len(answered) == 1 else "kinds of calls"
+    return conclude(malformed, Observations(used=len(answered), what=what), undecided=undecided)
 
 
 def _mostly_unknown(history: History, events: Sequence[Event]) -> str:

@@ -38,9 +38,9 @@ class FinalAnswersChecker:
             if not any(isinstance(op.outcome, Ok) for op in ops)
         ]
         unasked = [node for node, ops in finals.items() if node and not ops]
-        if unasked and not found:
-            return Inconclusive(
-                Cause.INCOMPLETE_EVIDENCE, f"no final read was made at {', '.join(unasked)}"
-            )
-        used = sum(map(bool, finals.values()))
-        return conclude(found, Observations(used=used, what="nodes read at the end"))
+        detail = f"no final read was made at {', '.join(unasked)}"
+        return conclude(
+            found,
+            Observations(used=sum(map(bool, finals.values())), what="nodes read at the end"),
+            undecided=Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail) if unasked else None,
+        )

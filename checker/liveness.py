@@ -88,14 +88,13 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
         for event in settled
         if not event.settled and not doubts
     ]
-    if doubts and not anomalies:
-        return Inconclusive(Cause.INCOMPLETE_EVIDENCE, doubts[0])
+    doubt = Inconclusive(Cause.INCOMPLETE_EVIDENCE, doubts[0]) if doubts else None
     if not settled and not anomalies:
-        return Inconclusive(
+        return doubt or Inconclusive(
             Cause.INCOMPLETE_EVIDENCE, "the run ended before the cluster could settle"
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
-    return conclude(anomalies, observed, settled[-1].detail if settled else "")
+    return conclude(anomalies, observed, settled[-1].detail if settled else "", doubt)
 
 
 def _symptom(death: NodeDied) -> str:

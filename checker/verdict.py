@@ -231,7 +231,12 @@ SHOWN_MAX: Final = 10
 """An invalid verdict carries at most this many anomalies of each kind and symptom."""
 
 
-def conclude(found: Sequence[Anomaly], observed: Observations, note: str = "") -> Verdict:
+def conclude(
+    found: Sequence[Anomaly],
+    observed: Observations,
+    note: str = "",
+    undecided: Inconclusive | None = None,
+) -> Verdict:
     """Return the verdict of a checker that has looked at everything.
 
     It is invalid if there is an anomaly, inconclusive if no answer was used, and valid otherwise.
@@ -240,13 +245,16 @@ def conclude(found: Sequence[Anomaly], observed: Observations, note: str = "") -
         found: All anomalies; the first ``SHOWN_MAX`` of each kind are kept, the others are counted.
         observed: The answers that the checker used, and those that it left out.
         note: Further text for the verdict's note, such as "5 accounts".
+        undecided: Why a part could not be judged; it is the verdict if nothing was found.
     """
     if found:
         counts = Counter(anomaly.kind for anomaly in found)
         kinds = ", ".join(f"{n:,} {kind}" for kind, n in counts.items() if n > SHOWN_MAX)
         rest = _listed(kinds, note, observed.left_out_in_words)
         kept = tuple(_first_of_each(found))
-        return Invalid(kept, rest, len(found) - len(kept))
+        return Invalid(kept, rest, len(found) - len(kept), undecided=undecided)
+    if undecided is not None:
+        return undecided
     if not observed.used:
         details = _listed(observed.left_out_in_words, note)
         return Inconclusive(

@@ -41,7 +41,7 @@ class CounterChecker:
     def check(self, history: History, budget: Budget) -> Verdict:
         found: list[Anomaly] = []
         tally = Tally("answered sums")
-        undecided: Op | None = None
+        undecided: Inconclusive | None = None
         is_ending_known = has_ending(history)
         for key, part in history.by_key().items():
             if history.last_reads_from:
@@ -50,16 +50,14 @@ class CounterChecker:
                 tally.used += observes(answer.op.call, answer.op.outcome)
                 possible = answer.is_possible(self.initial, budget.states_max)
                 if possible is None:
-                    undecided = undecided or answer.op
+                    undecided = undecided or Inconclusive(
+                        Cause.MEMORY_LIMIT,
+                        "cannot check this answer, as the counter has too many possible sums: "
+                        f"{describe_op(answer.op)}",
+                    )
                 elif not possible:
                     found.append(_impossible(key, answer, self.initial))
-        if undecided is not None and not found:
-            return Inconclusive(
-                Cause.MEMORY_LIMIT,
-                "cannot check this answer, as the counter has too many possible sums: "
-                f"{describe_op(undecided)}",
-            )
-        verdict = conclude(found, tally.count_observations(history))
+        verdict = conclude(found, tally.count_observations(history), undecided=undecided)
         return with_losses(verdict, history, in_real_time=True)
 
 

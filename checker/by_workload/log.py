@@ -61,16 +61,16 @@ class LogChecker:
             found += lost or log.lost_empty()
             unread += of_unknown_fate
             acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in log.appends)
-        if unread and not found:
-            return Inconclusive(
+        undecided = None
+        if unread:
+            undecided = Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"{unread:,} acknowledged batches were never read, nor was any later batch, so they"
                 " may or may not be lost; read the log to its end",
             )
         count = sum(each.kind == "lost-entry" for each in found)
-        return with_loss(
-            conclude(found, tally.count_observations(history)), count, acknowledged, "batches"
-        )
+        verdict = conclude(found, tally.count_observations(history), undecided=undecided)
+        return with_loss(verdict, count, acknowledged, "batches")
 
 
 def _tells_offsets(op: Op) -> bool:

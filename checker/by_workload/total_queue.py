@@ -96,14 +96,15 @@ class TotalQueueChecker:
                     text = f"was put into {{queue}} {how_often(element.certain)}, but {came_out}"
                     found.append(_anomaly("lost-element", key, element, text))
         unseen = tally.left_out.get(_UNDRAINED, 0)
-        if unseen and not found and not any(map(_is_drained, queues.values())):
+        undecided = None
+        if unseen and not any(map(_is_drained, queues.values())):
             detail = f"no queue was drained, so {format_count(unseen, 'element')} may be lost"
-            return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
+            undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
         tally.allowed["duplicated elements"] = duplicated
         note = (
             f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
         )
-        verdict = conclude(found, tally.count_observations(history), note)
+        verdict = conclude(found, tally.count_observations(history), note, undecided)
         return with_loss(verdict, lost, acknowledged, "enqueues")
 
 

@@ -26,7 +26,11 @@ from hearsay.checker.linearizability.engines import (
     find,
 )
 from hearsay.checker.linearizability.explanation import symptoms
-from hearsay.checker.linearizability.explanation.explain import explain, explain_origins
+from hearsay.checker.linearizability.explanation.explain import (
+    explain,
+    explain_loss,
+    explain_origins,
+)
 from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.catalogue import known_as
@@ -37,7 +41,6 @@ from hearsay.checker.verdict import (
     Anomaly,
     Cause,
     Inconclusive,
-    Invalid,
     Verdict,
     conclude,
 )
@@ -278,18 +281,15 @@ def _name(key: str) -> str:
 def _summary(
     history: History, judged: Sequence[KeyVerdict], anomalies: Sequence[Anomaly]
 ) -> Verdict:
-    undecided = [each.problem for each in judged if isinstance(each.problem, Inconclusive)]
-    if undecided and not anomalies:
-        first, *others = undecided
-        more = f"; {len(undecided)} keys are undecided" if others else ""
-        return Inconclusive(first.cause, f"{first.detail}{more}")
+    problems = [each.problem for each in judged if isinstance(each.problem, Inconclusive)]
+    undecided = next(iter(problems), None)
+    if undecided is not None and len(problems) > 1:
+        detail = f"{undecided.detail}; {len(problems)} keys are undecided"
+        undecided = Inconclusive(undecided.cause, detail)
     answered, _, _ = history.counts()
     judged_ops = f"{format_count(len(judged), 'key')}, {format_count(answered, 'answered op')}"
     note = f"{judged_ops} ({_engines(judged)})" if judged and not anomalies else ""
-    verdict = conclude(anomalies, answers_in(history), note)
-    if isinstance(verdict, Invalid) and undecided:
-        return replace(verdict, undecided=undecided[0])
-    return verdict
+    return conclude(anomalies, answers_in(history), note, undecided)
 
 
 def _explained(
@@ -317,12 +317,16 @@ def _explained(
         yield from islice(keys, SHOWN_MAX)
         yield from takewhile(lambda _: not budget.deadline(), keys)
 
-    told, looked_at = {each.symptom for each in shown}, (parts[key] for key in in_time())
-    if symptoms.LOST_WRITE in told and symptoms.are_reads_stale(history, looked_at, model):
-        stale = partial(replace, symptom=symptoms.STALE_READ)
-        shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
-        told = {each.symptom for each in shown}
+    told = {each.symptom for each in shown}
     hidden: dict[str, Anomaly] = {}
+    if symptoms.LOST_WRITE in told:
+        misses = symptoms.Misses(history, ((key, parts[key]) for key in in_time()), model)
+        if misses.are_stale_reads():
+            stale = partial(replace, symptom=symptoms.STALE_READ)
+            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+            told = {each.symptom for each in shown}
+            if loss := misses.lost_in_a_crash():
+                hidden[symptoms.LOST_WRITE] = explain_loss(loss)
     for key in in_time():
         for anomaly in explain_origins(key, parts[key], model):
             hidden.setdefault(anomaly.symptom, anomaly)

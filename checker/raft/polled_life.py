@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby, pairwise
+from statistics import median_low
 from typing import Final
 
 from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
@@ -43,7 +44,8 @@ class PolledLife:
     """The ``polls`` of one life of a node, in order.
 
     ``watched_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
-    time between two polls counts only up to ``BRIEFLY_NS``, because the node may have been paused.
+    time between two polls counts only up to ``BRIEFLY_NS``, because the node may have been paused;
+    that of an answer counts only as far as it is usual.
     ``healed`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
     """
 
@@ -130,9 +132,11 @@ def lives_of(polls: Iterable[NodePoll], healed: int) -> dict[str, list[PolledLif
     by_node = sorted(polls, key=lambda poll: poll.node)
     for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
         own = list(group)
-        watched_ns = [0]
+        watched_ns, usual_ns = [0], median_low(poll.answered - poll.asked for poll in own)
         for earlier, later in pairwise(own):
-            watched_ns.append(watched_ns[-1] + min(later.asked - earlier.answered, BRIEFLY_NS))
+            answer_ns = min(earlier.answered - earlier.asked, usual_ns)
+            gap_ns = min(later.asked - earlier.answered, BRIEFLY_NS)
+            watched_ns.append(watched_ns[-1] + answer_ns + gap_ns)
         lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns, FOREVER))
     for lives in lives_by_node.values():
         lives[-1] = replace(lives[-1], healed=healed)

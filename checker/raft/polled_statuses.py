@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import combinations, takewhile
 
@@ -29,12 +30,14 @@ class Claim:
     Attributes:
         is_certain: True if it was that very term.
         next_term: The term that the node showed next in the same life, if any.
+        after: When the node was last seen to be something else, or else when ``streak`` began.
     """
 
     term: int
     streak: Streak
     is_certain: bool
     next_term: int | None
+    after: int
 
 
 def claims(life: PolledLife) -> Iterator[Claim]:
@@ -50,15 +53,22 @@ def claims(life: PolledLife) -> Iterator[Claim]:
     for k, streak in enumerate(streaks):
         led_before, leads_now, leads_next = leads[k : k + 3]
         term = streak.status.term
-        if (
-            term is not None
-            and leads_now
-            and streak.held(HOLD_NS)
-            and (streak.rests or not led_before)
-        ):
-            later = (each.status.term for each in streaks[k:] if each.status.term != term)
-            is_certain = term in at_rest or (streak.is_certain() and not leads_next)
-            yield Claim(term, streak, is_certain, next(later, None))
+        if term is None or not leads_now or not streak.held(HOLD_NS):
+            continue
+        before = streaks[k - 1].polls[-1] if k else streak.polls[0]
+        if led_before and not streak.rests:
+            continue
+        if _may_have_led(before.status, term) and not streak.is_certain():
+            continue
+        later = (each.status.term for each in streaks[k:] if each.status.term != term)
+        is_certain = term in at_rest or (streak.is_certain() and not leads_next)
+        yield Claim(term, streak, is_certain, next(later, None), before.asked)
+
+
+def _may_have_led(before: Status, term: int) -> bool:
+    """Return whether a node can have led a term before ``term`` since it showed ``before``."""
+    is_running = "candidate" in (before.role or "")
+    return before.term is not None and before.term + (not is_running) < term
 
 
 def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:
@@ -74,7 +84,7 @@ def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:
             continue
         leaders[term] = certain[0].streak.polls[0].node
         # A node cannot have led a later term before this one had its leader.
-        earlier = (each for each in rivals if _since(each) + HOLD_NS <= _since(certain[0]))
+        earlier = (each for each in rivals if _since(each) + HOLD_NS <= certain[0].after)
         for claim in (*earlier, *certain):
             ledger.record_leader(term, claim.streak.seen(f"led term {term}"))
 
@@ -110,8 +120,10 @@ def _states(life: PolledLife) -> dict[int, list[Streak]]:
 
     An oplog applies entries before they are committed, and may take them back, so a state beyond
     the commit index does not count.  Nor does one at index 0, where a node may load a snapshot.
+    A state also rests while entries that change nothing raise its index.
     """
     states: dict[int, list[Streak]] = {}
+    last = deque(life.streaks(lambda status: status.digest), maxlen=1)
     for streak in life.streaks(lambda status: (status.applied_index, status.digest)):
         index, commit_index = streak.status.applied_index, streak.status.commit_index
         if (
@@ -119,8 +131,18 @@ def _states(life: PolledLife) -> dict[int, list[Streak]]:
             and streak.status.digest is not None
             and (commit_index is None or index <= commit_index)
         ):
-            states.setdefault(index, []).append(streak)
+            rests = streak.rests or _is_amid(streak, last[0], life.healed)
+            states.setdefault(index, []).append(replace(streak, rests=rests))
     return states
+
+
+def _is_amid(streak: Streak, whole: Streak, healed: int) -> bool:
+    """Return whether ``whole`` went on for long before and after ``streak``, without a fault."""
+    return (
+        streak.polls[0].asked >= healed
+        and whole.watched_ns[0] + LONG_NS <= streak.watched_ns[0]
+        and streak.watched_ns[0] + LONG_NS <= whole.watched_ns[-1]
+    )
 
 
 def _lasting_difference(
@@ -129,7 +151,8 @@ def _lasting_difference(
     """Return an index at which two nodes differ, if neither a lag nor a stall explains that.
 
     They either rest in different states, or work through several indexes until the end and never
-    agree.  In that case a digest must be seen at one index only: else it may lag, or be ahead.
+    agree.  In that case every index must be seen, and each digest at one of them only: else it may
+    lag, or be ahead.
     """
     places: dict[object, set[int]] = {}
     for index, streaks in (*one.items(), *other.items()):
@@ -150,7 +173,7 @@ def _lasting_difference(
         if this.rests and that.rests:
             return None if this.status.digest == that.status.digest else index
     apart = [i for i in takewhile(differ, common) if all(map(is_steady, (*one[i], *other[i])))]
-    if len(apart) >= POLLS_MIN:
+    if len(apart) >= POLLS_MIN and apart[0] - apart[-1] < len(apart):
         last, first = (one[index][0].polls[0].asked for index in (apart[0], apart[-1]))
         return apart[-1] if last - first >= LONG_NS else None
     return None

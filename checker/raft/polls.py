@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import product
 from typing import Final
 
 from hearsay.checker.raft.ledger import Ledger
@@ -12,7 +13,7 @@ from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, re
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
-from hearsay.histories.cluster.poll import LEADER, NodePoll, Status
+from hearsay.histories.cluster.poll import LEADER, LogEntry, NodePoll, Status, between
 from hearsay.histories.op import FOREVER, SECOND
 
 RESTING_MAX_NS: Final = 10 * SECOND
@@ -41,7 +42,7 @@ def record_polls(
 
 
 class Doubts:
-    """Is true while the latest statuses look like a violation, which may be a stall or last."""
+    """Is true while the latest answers look like a violation, which may be a stall or last."""
 
     def __init__(self) -> None:
         self._latest: dict[str, Status] = {}
@@ -49,6 +50,8 @@ class Doubts:
         self._leaders: dict[int | None, set[str]] = {}
         self._digests: dict[int, dict[str, object]] = {}
         self._differ: dict[frozenset[str], bool] = {}
+        self._logs: dict[str, tuple[Sequence[LogEntry], int]] = {}
+        """Each node's latest log, and its commit index before that was read."""
 
     def note(self, node: str, status: Status) -> None:
         self._latest[node] = status
@@ -62,7 +65,26 @@ class Doubts:
             for other, digest in digests.items():
                 self._differ[frozenset((node, other))] = digest != status.digest
 
+    def note_log(self, node: str, log: Sequence[LogEntry]) -> None:
+        self._logs[node] = log, self._latest.get(node, Status()).commit_index or 0
+
     def __bool__(self) -> bool:
+        return self._about_statuses() or self._about_logs()
+
+    def _about_logs(self) -> bool:
+        """Return whether a log lacks a commit that it should have, or contradicts one."""
+        for (node, (log, own)), (_, (other, commit_index)) in product(self._logs.items(), repeat=2):
+            leads = self._latest.get(node, Status()).role == LEADER
+            if log and log[-1].index < (commit_index if leads else own):
+                return True
+            shared = between(log, 0, min(own, commit_index) + 1)[-1:]
+            if any(
+                e != mine for mine in shared for e in between(other, mine.index, mine.index + 1)
+            ):
+                return True
+        return False
+
+    def _about_statuses(self) -> bool:
         return any(self._differ.values()) or any(
             {node} < self._leaders.get(status.term, set())
             or (status.term is not None and status.term < self._terms.get(node, 0))

@@ -345,6 +345,7 @@ def verdict_of(judgement: TransactionJudgement, models: Sequence[str]) -> Verdic
     return Invalid(
         tuple(first.anomaly(judgement.inferred, kinds, models) for first, kinds in evidence),
         summary,
+        undecided=_given_up(judgement, models),
     )
 
 
@@ -353,13 +354,19 @@ def _strength(kinds: Iterable[str]) -> int:
     return min(len(implied_by(model)) for kind in kinds for model in RULES_OUT[kind])
 
 
-def _not_falsified(judgement: TransactionJudgement, models: Sequence[str], summary: str) -> Verdict:
-    columns = judgement.inferred.columns
+def _given_up(judgement: TransactionJudgement, models: Sequence[str]) -> Inconclusive | None:
+    """Say which search for an anomaly that ``models`` forbid was given up, if any."""
     needed = frozenset().union(*map(implied_by, models))
     for name in judgement.undecided:
         if not needed.isdisjoint(RULES_OUT[name]):
-            reason = f"the search for {name} took too long"
-            return Inconclusive(Cause.TIME_LIMIT, reason)
+            return Inconclusive(Cause.TIME_LIMIT, f"the search for {name} took too long")
+    return None
+
+
+def _not_falsified(judgement: TransactionJudgement, models: Sequence[str], summary: str) -> Verdict:
+    columns = judgement.inferred.columns
+    if given_up := _given_up(judgement, models):
+        return given_up
     if judgement.ambiguous:
         return Inconclusive(Cause.INCOMPLETE_EVIDENCE, judgement.ambiguous)
     for model in models:

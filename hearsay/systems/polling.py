@@ -151,7 +151,7 @@ class Polling:
                     await over.wait()
 
     async def finish(self, *, may_wait: bool) -> None:
-        """Ask every node after a run, and go on while statuses look wrong: a stall would end."""
+        """Ask every node after a run, and go on while answers look wrong: a stall would end."""
         await self.catch_up()
         over = loop_deadline(RESTING_MAX_NS / SECOND)
         while may_wait and self._doubts and not over():
@@ -217,6 +217,7 @@ class Polling:
         if log is not None:
             kept, added = difference(self._logs.get(node, ()), log)
             self._logs[node] = log
+            self._doubts.note_log(node, log)
             self.on_poll(
                 LogPoll(
                     node=node, life=life.number, asked=asked, answered=now, kept=kept, added=added

@@ -16,9 +16,10 @@ _STACK_TRACE: Final = re.compile(
     r"\s|\W*$"  # The frames of most languages are indented.
     r"|goroutine \d|created by |runtime stack:|\[signal |exit status \d|\S+\([^()]*\)$"  # Go
     r"|Node\.js v|stack backtrace:|note: |Crash dump is"  # Node.js, Rust, Erlang
+    r"|During handling of the above|The above exception was|Traceback \(most"  # Python
     r"|hearsay: "  # Not the program's at all.
 )
-_FATAL: Final = re.compile(r"(?i)panic(?!ked at \S+:$)|fatal|critical|assert|exception")
+_FATAL: Final = re.compile(r"(?i:panic(?!ked at \S+:$)|fatal|critical|assert|exception)|\wError\b")
 _VARYING: Final = re.compile(
     r"(?<![\w/])/[^\s'\":,)]+"  # An absolute path.
     r"|[\w-]*\d[\w-]*"  # A number, or a word with one: n0, k17, 0x7f3a, 20ms.

@@ -11,17 +11,28 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.signatures import signatures
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Observations, conclude
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude
 from hearsay.histories.cluster.event import LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos
 
 
-def symptoms(model: str, *calls: str) -> set[str]:
-    """Return the symptoms of calls that one process makes, one after another."""
-    text = "\n".join(f"0: {call} [{2 * n + 1}, {2 * n + 2}]" for n, call in enumerate(calls))
-    found = signatures({"it": check(parse_history(text), MODELS[model](None))})
+def symptoms(model: str, *steps: str) -> set[str]:
+    """Return the symptoms of calls that one process makes, and of "kill" or "pause" between."""
+    lines, faults = [], []
+    for number, step in enumerate(steps):
+        began, ended = Nanos(2 * number + 1), Nanos(2 * number + 2)
+        if step in ("kill", "pause"):
+            faults.append(
+                FaultWindow(
+                    kind=step, nodes=("n0",), began=began, ended=ended, detail="", evidence=""
+                )
+            )
+        else:
+            lines.append(f"0: {step} [{began}, {ended}]")
+    history = replace(parse_history("\n".join(lines)), faults=tuple(faults))
+    found = signatures({"it": check(history, MODELS[model](None))})
     return {name.removeprefix("it: nonlinearizable: ") for name in found}
 
 
@@ -47,12 +58,27 @@ def test_a_bug_of_registers_has_one_signature_with_any_seed(bug: str) -> None:
 
 @pytest.mark.parametrize(("fault", "symptom"), [("pause", "stale-read"), ("kill", "lost-write")])
 def test_a_single_miss_is_a_loss_only_if_a_node_went_down(fault: str, symptom: str) -> None:
-    history = parse_history("0: write x 1 [1, 2]\n0: read x -> nil [5, 6]")
-    window = FaultWindow(
-        kind=fault, nodes=("n0",), began=Nanos(3), ended=Nanos(4), detail="", evidence=""
-    )
-    verdict = check(replace(history, faults=(window,)), MODELS["cas-register"](None))
-    assert signatures({"it": verdict}) == (f"it: nonlinearizable: {symptom}",)
+    assert symptoms("cas-register", "write x 1", fault, "read x -> nil") == {symptom}
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+@pytest.mark.parametrize(
+    ("model", "write", "nothing", "something"),
+    [("cas-register", "write", "nil", "1"), ("set", "add", "[]", "[1]")],
+)
+def test_stale_reads_do_not_hide_what_a_crash_lost(
+    model: str, write: str, nothing: str, something: str, *, is_back: bool
+) -> None:
+    stale = (f"{write} x 1", f"read x -> {nothing}", f"read x -> {something}")
+    crash = (f"{write} y 1", f"{write} z 1", "kill", f"read y -> {nothing}", f"read z -> {nothing}")
+    found = symptoms(model, *stale, *crash, *[f"read z -> {something}"] * is_back)
+    assert found == ({"stale-read"} if is_back else {"stale-read", "lost-write"})
+
+
+@pytest.mark.parametrize(("then", "symptom"), [("write x 2", "lost-write"), ("", "stale-read")])
+def test_values_that_are_written_again_do_not_pass_for_seen_again(then: str, symptom: str) -> None:
+    steps = ("write x 2", "write x 1", "write x 2", "kill", "read x -> nil", then, "read x -> 2")
+    assert symptoms("cas-register", *filter(None, steps)) == {symptom}
 
 
 def test_the_first_flaw_of_a_key_does_not_hide_a_value_from_nowhere() -> None:
@@ -109,6 +135,17 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
             "panic: hole at 12\n\ngoroutine 7 [running]:\nmain.(*Log).get(0xc01)\n\t/a.go:3",
             "exit code 2: panic: hole at #",
         ),
+        (
+            EXITS,
+            "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n"
+            "\nTraceback (most recent call last):\n  File x\nValueError: bad",
+            "exit code 1: ValueError: bad",
+        ),
+        (
+            EXITS,
+            "Unexpected exception, exiting\njava.lang.StackOverflowError\n\tat A.main(A.java:1)",
+            "exit code 1: java.lang.StackOverflowError",
+        ),
         (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),
         ("was killed by SIGABRT", "double free", "SIGABRT: double free"),
         (SEGV, "compacting", "SIGSEGV"),
@@ -129,3 +166,11 @@ def test_a_log_alarm_is_known_by_its_line_without_numbers() -> None:
         "it: log alarm: WARN # lags # behind #",
         "it: log alarm: WARN x",
     )
+
+
+def test_an_anomaly_does_not_hide_a_doubt_of_the_same_checker() -> None:
+    alarm = LogAlarm(time=Nanos(1), node="n0", line="WARN", pattern="WARN")
+    death = NodeDied(time=Nanos(2), node="n0", status=EXITS, last_lines=(), excuse="we did it")
+    verdict = check_liveness([alarm, death], {})
+    assert isinstance(verdict, Invalid)
+    assert verdict.undecided == check_liveness([death], {})

@@ -176,6 +176,19 @@ def explain_origins(key: str, part: History, model: Model[State]) -> Iterator[An
     yield from (_anomaly(key, explanation, (op,), op) for op, explanation in told)
 
 
+def explain_loss(miss: symptoms.Miss) -> Anomaly:
+    """Return the anomaly of a write that nobody has seen since a node went down."""
+    ops = (miss.write, miss.answer)
+    acts = Acts(clock_for(ops))
+    sentence = (
+        f"{acts.saw(miss.answer)}, although {acts.attempt(miss.write)} had taken effect before a"
+        " node went down; nobody saw that write again"
+    )
+    brief = f"{acts.briefly(miss.answer)} after {acts.done(miss.write)}"
+    explanation = Explanation(symptoms.LOST_WRITE, sentence, "Lost write", brief)
+    return _anomaly(miss.key, explanation, ops, miss.answer)
+
+
 def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
     """Return all ops on the same set element as ``culprit``.
 

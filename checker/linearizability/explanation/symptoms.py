@@ -10,8 +10,9 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import partial
+from heapq import nsmallest
 from itertools import accumulate, chain
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hearsay.checker.base import Model, ValueModel
 from hearsay.checker.models.register import CasRegister
@@ -33,81 +34,121 @@ DUPLICATE: Final = "duplicate-element"
 WRONG_ORDER: Final = "wrong-order"
 TWO_HOLDERS: Final = "two-holders"
 
+_MISSES_FOR_A_LOSS: Final = 2
+
 
 def impossible(culprit: Op) -> str:
     """Return the symptom of an answer of which nothing is known but that it is wrong."""
     return f"impossible-{function_of(culprit.call)}"
 
 
-def are_reads_stale(history: History, parts: Iterable[History], model: Model[Any]) -> bool:
-    """Return whether the answers that miss a write are stale reads, and not signs of lost writes.
+class Miss(NamedTuple):
+    """An ``answer`` on ``key`` that misses ``write``, which had taken effect by ``written``."""
 
-    They are if a missed write shows up again in any of the ``parts``, which are keys of
-    ``history``.  One key often cannot tell, since its next write replaces the missed one.  So a
-    single miss proves no loss either, unless a node has gone down.
+    key: str
+    write: Op
+    written: int
+    answer: Op
+    is_seen_again: bool
+
+
+class Misses:
+    """Tells stale reads from lost writes, by all the misses in ``parts``: keys of ``history``.
+
+    One key often cannot tell, since its next write replaces the missed one.
     """
-    misses_in = partial(_outdated, model=model) if isinstance(model, CasRegister) else _missing
-    misses = 0
-    for is_seen_again in chain.from_iterable(misses_in(part.ops) for part in parts):
-        if is_seen_again:
-            return True
-        misses += 1
-    ending = kinds_that(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS)
-    return misses < 2 and not any(fault.kind in ending for fault in history.suffered)
+
+    def __init__(
+        self, history: History, parts: Iterable[tuple[str, History]], model: Model[Any]
+    ) -> None:
+        ending = kinds_that(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS)
+        self._crashes = [fault for fault in history.suffered if fault.kind in ending]
+        misses_in = partial(_outdated, model=model) if isinstance(model, CasRegister) else _missing
+        self._misses: list[Miss] = []
+        for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):
+            self._misses.append(miss)
+            if miss.is_seen_again and not self._crashes:
+                break
+
+    def are_stale_reads(self) -> bool:
+        """Return whether a missed write shows up again, or there is one miss only and no crash."""
+        return any(miss.is_seen_again for miss in self._misses) or (
+            len(self._misses) < _MISSES_FOR_A_LOSS and not self._crashes
+        )
+
+    def lost_in_a_crash(self) -> Miss | None:
+        """Return a miss of a write from before a crash, if there are several and none is back."""
+        for crash in self._crashes:
+            across = [
+                miss
+                for miss in self._misses
+                if miss.written <= crash.began and crash.ended <= miss.answer.completed
+            ]
+            if len(across) >= _MISSES_FOR_A_LOSS and not any(miss.is_seen_again for miss in across):
+                return across[0]
+        return None
 
 
-def _outdated(ops: Sequence[Op], model: ValueModel) -> Iterable[bool]:
-    """Return, for each value that was seen too late, whether a write that it hid is seen later.
+def _outdated(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable[Miss]:
+    """Return a miss for each write that was seen too late.
 
-    If a value is written twice, an answer does not tell which write it shows; that proves no loss.
+    If a value is written more than once, an answer is taken to show its latest write.
     """
-    began: dict[Hashable, int] = {model.initial: -1}
-    written_by: dict[Hashable, int] = {model.initial: -1}
+    writes: list[Op] = []
+    places: dict[Hashable, list[int]] = defaultdict(list)
     for op in ops:
         value = model.installs(op.call, answer_of(op))
         if value is not None and not isinstance(op.outcome, Failed):
-            if value in began:
-                return [True]
-            began[value] = op.invoked
-            written_by[value] = op.completed if isinstance(op.outcome, Ok) else FOREVER
-    seen = [
-        (op, value)
-        for op in ops
-        if isinstance(op.outcome, Ok) and (value := model.needs(op.call, op.outcome)) in began
-    ]
-    for op, value in seen:
-        written_by[value] = min(written_by[value], op.completed)
-    last_seen = {value: op.invoked for op, value in seen}
-    values, times = list(began), list(began.values())
+            places[value].append(len(writes))
+            writes.append(op)
+    times = [write.invoked for write in writes]
+    # The last place, -1, stands for the initial value.
+    written_by = [op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes] + [-1]
+    seen: list[tuple[Op, int]] = []
+    for op in ops:
+        if isinstance(op.outcome, Ok) and (value := model.needs(op.call, op.outcome)) is not None:
+            sources = places[value][
+                : bisect_right(places[value], op.completed, key=times.__getitem__)
+            ]
+            source = next((k for k in reversed(sources) if writes[k] is not op), -1)
+            if source >= 0 or value == model.initial:
+                seen.append((op, source))
+                written_by[source] = min(written_by[source], op.completed)
+    last_seen = {source: op.invoked for op, source in seen}
     # For each write, the time by which it or one that began later had certainly taken effect.
-    backwards = [int(FOREVER), *(written_by[value] for value in reversed(values))]
-    replaced_by = list(accumulate(backwards, min))[::-1]
-    outdated: dict[Hashable, bool] = defaultdict(bool)
+    replaced_by = list(accumulate([FOREVER, *reversed(written_by[:-1])], min))[::-1]
+    misses: dict[int, Miss] = {}
     for op, old in seen:
         newer = bisect_right(times, written_by[old])
-        if replaced_by[newer] < op.invoked:
-            begun = values[newer : bisect_right(times, op.invoked)]
-            missed = (value for value in begun if written_by[value] < op.invoked)
-            outdated[old] |= any(last_seen.get(value, -1) > op.completed for value in missed)
-    return outdated.values()
+        if replaced_by[newer] < op.invoked and not (old in misses and misses[old].is_seen_again):
+            begun = range(newer, bisect_right(times, op.invoked))
+            missed = [k for k in begun if written_by[k] < op.invoked]
+            is_back = any(last_seen.get(k, -1) > op.completed for k in missed)
+            if is_back or old not in misses:
+                misses[old] = Miss(key, writes[missed[0]], written_by[missed[0]], op, is_back)
+    return misses.values()
 
 
-def _missing(ops: Sequence[Op]) -> Iterator[bool]:
-    """Yield false whenever a read of a set or list misses an element, and true if one is back."""
+def _missing(key: str, ops: Sequence[Op]) -> Iterator[Miss]:
+    """Yield the oldest elements that each read of a set or list misses, and all that come back."""
+    additions: dict[Hashable, Op] = {}
     added_by: dict[Hashable, int] = {}
-    missed_by: dict[Hashable, int] = {}
+    missed_by: dict[Hashable, Op] = {}
     for op in ops:
         match op.call, op.outcome:
-            case Add(element=element) | Append(element=element), Ok():
-                added_by.setdefault(identity(element), op.completed)
+            case Add(element=element) | Append(element=element), outcome:
+                additions.setdefault(identity(element), op)
+                if isinstance(outcome, Ok):
+                    added_by.setdefault(identity(element), op.completed)
             case Read(), Ok(values=((tuple() | None) as elements,)):
-                shown = set(map(identity, elements or ()))
-                if any(missed_by[name] < op.invoked for name in missed_by.keys() & shown):
-                    yield True
-                for name in added_by.keys() - shown:
-                    if added_by[name] < op.invoked:
-                        missed_by.setdefault(name, op.completed)
-                        yield False
+                shown = additions.keys() & map(identity, elements or ())
+                for name in missed_by.keys() & shown:
+                    if missed_by[name].completed < op.invoked:
+                        yield Miss(key, additions[name], added_by[name], missed_by.pop(name), True)
+                lacking = [name for name in added_by.keys() - shown if added_by[name] < op.invoked]
+                for name in nsmallest(_MISSES_FOR_A_LOSS, lacking, key=added_by.__getitem__):
+                    yield Miss(key, additions[name], added_by[name], op, False)
+                missed_by |= dict.fromkeys(lacking - missed_by.keys(), op)
                 added_by |= dict.fromkeys(shown - added_by.keys(), op.completed)
             case _:
                 pass

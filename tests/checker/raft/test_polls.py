@@ -100,10 +100,10 @@ class Polls:
             self.now = Nanos(self.now + SECOND // 10)
         return self
 
-    def apply(self, node: str, digests: str, times: int = HELD) -> Polls:
-        """Poll a node that has the first of ``digests`` at index 1, the next at index 2 ..."""
+    def apply(self, node: str, digests: str, times: int = HELD, step: int = 1) -> Polls:
+        """Poll a node that has one of ``digests`` after the other, every ``step`` indexes."""
         for index, digest in enumerate(digests, 1):
-            self.show(node, applied=index, digest=digest, times=times)
+            self.show(node, applied=index * step, digest=digest, times=times)
         return self
 
     def restart(self, node: str, kind: str = "kill") -> Polls:
@@ -202,6 +202,10 @@ BROKEN = {
         Polls().apply("n0", "abcdefg").apply("n1", "abCDEFG"),
         {Invariant.DETERMINISM},
     ),
+    "different states under no-ops": (
+        Polls().apply("n0", "a" * 12).apply("n1", "b" * 12),
+        {Invariant.DETERMINISM},
+    ),
     "different entries, each seen once": (
         Polls().show("n0", log="1/1 2/1x", times=1).show("n1", log="2/1y", times=1),
         {Invariant.LOG_MATCHING},
@@ -293,6 +297,25 @@ LAWFUL = {
     .show("n0", log="1/1 2/2 3/2", times=LONG)
     .show("n1", log="1/1 2/1 3/2", times=LONG)
     .show("n1", log="1/1 2/2 3/2"),
+    "a role left over from a term between two polls": Polls()
+    .show("n1", "candidate", 2)
+    .show("n1", "leader", 3)
+    .show("n1", "follower", 3)
+    .show("n2", "leader", 3)
+    .rest("n1", "n2"),
+    "a leader that is first seen after its successor": Polls()
+    .show("n0", "follower", 0)
+    .show("n1", "leader", 1)
+    .show("n1", "leader", 2)
+    .show("n0", "leader", 1)
+    .show("n0", "follower", 2)
+    .rest("n0", "n1"),
+    "a digest that lags under no-ops": Polls()
+    .apply("n0", "a" + "b" * 11)
+    .apply("n1", "aaa" + "b" * 9),
+    "a digest that lags within batches": Polls()
+    .apply("n0", "aceg", LONG // 2, step=2)
+    .apply("n1", "bdfh", LONG // 2, step=2),
     "a second leader for two polls": led(1).show("n1", "leader", 1, times=2),
     "a new leader that is stuck with the old term": led(1)
     .show("n1", "follower", 1, commit=4)
@@ -396,6 +419,39 @@ def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(n
     for node in ("n0", "n1"):
         doubts.note(node, Status(term=9, role="follower", applied_index=8, digest="c"))
     assert not doubts
+
+
+@pytest.mark.parametrize(
+    ("role", "log", "commit", "is_in_doubt"),
+    [
+        ("follower", "1/1 2/2", 2, True),
+        ("follower", "1/1", 2, True),
+        ("leader", "1/1", 1, True),
+        ("follower", "1/1", 1, False),
+        ("follower", "1/1 2/2", 1, False),
+    ],
+)
+def test_logs_that_look_wrong_at_the_end_are_in_doubt(
+    role: str, log: str, commit: int, *, is_in_doubt: bool
+) -> None:
+    doubts = Doubts()
+    for node, status, entries in (
+        ("n0", Status(commit_index=2), "1/1 2/1"),
+        ("n1", Status(role=role, commit_index=commit), log),
+    ):
+        doubts.note(node, status)
+        doubts.note_log(node, [*map(_entry, entries.split())])
+    assert bool(doubts) == is_in_doubt
+
+
+def test_the_time_that_every_answer_takes_counts_towards_rest() -> None:
+    polls = Polls()
+    for node in ("n0", "n1"):
+        for _ in range(5):
+            polls.answer(node, Status(term=1, role="leader"), None, SECOND)
+    assert not polls.broken()
+    polls.polls = [structs.replace(p, answered=p.asked + SECOND * 9 // 10) for p in polls.polls]
+    assert polls.broken()
 
 
 def test_no_node_rests_while_a_fault_is_active() -> None:
