@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby, pairwise
-from statistics import median_low
 from typing import Final
 
 from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
@@ -132,7 +131,8 @@ def lives_of(polls: Iterable[NodePoll], healed: int) -> dict[str, list[PolledLif
     by_node = sorted(polls, key=lambda poll: poll.node)
     for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
         own = list(group)
-        watched_ns, usual_ns = [0], median_low(poll.answered - poll.asked for poll in own)
+        usual_ns = sorted(poll.answered - poll.asked for poll in own)[len(own) // 2]
+        watched_ns = [0]
         for earlier, later in pairwise(own):
             answer_ns = min(earlier.answered - earlier.asked, usual_ns)
             gap_ns = min(later.asked - earlier.answered, BRIEFLY_NS)
