@@ -18,25 +18,24 @@ HOSTS: Final = frozenset({"127.0.0.1", "localhost"})
 class OwnPagesOnly:
     """ASGI middleware that refuses cross-site requests, which other sites can make a browser send.
 
-    The constructor takes the ``app`` to protect, a function ``refusal(status, reason)`` that makes
-    the error response, and this server's name, ``host``.
+    The constructor takes the ``app`` to protect, and a function ``refusal(status, reason)`` that
+    makes the error response.
     """
 
-    def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp], host: str) -> None:
-        self._hosts = HOSTS | {host}
+    def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp]) -> None:
         self._app = app
         self._refusal = refusal
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        objection = objection_to(scope, self._hosts) if scope["type"] == "http" else None
+        objection = objection_to(scope) if scope["type"] == "http" else None
         app = self._app if objection is None else self._refusal(*objection)
         await app(scope, receive, send)
 
 
-def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str] | None:
+def objection_to(scope: Scope) -> tuple[int, str] | None:
     """Return the HTTP status and the reason if the request must be refused, else ``None``.
 
-    1. ``Host`` must be one of ``hosts``. Another name that resolves to 127.0.0.1 does not
+    1. ``Host`` must be one of ``HOSTS``. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).
     2. ``Origin``, if present, must name the same host and port as ``Host``.
     3. A cross-site request (``Sec-Fetch-Site``) is allowed only if it is a navigation, such as a
@@ -44,8 +43,8 @@ def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str]
     """
     headers = Headers(scope=scope)
     host = headers.get("host", "").lower()
-    if host.partition(":")[0] not in hosts:
-        return 421, f"The Host header must name {' or '.join(sorted(hosts))}."
+    if host.partition(":")[0] not in HOSTS:
+        return 421, f"The Host header must name {' or '.join(sorted(HOSTS))}."
     origin = headers.get("origin")
     if origin is not None and origin.lower().partition("://")[2] != host:
         return 403, "Requests from web pages of other sites are refused."

@@ -283,9 +283,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=ONLY_BUILT_IN,
         ),
     ] = None
-    tls: Annotated[
-        bool, RunOption(help="Use mutual TLS on every link.", only_live=True, group=ONLY_BUILT_IN)
-    ] = False
     seed: Annotated[
         int, RunOption(help="Seed of every random choice. [default: a new one]", metavar="N")
     ]

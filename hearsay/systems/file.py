@@ -169,7 +169,6 @@ def _system_for(options: RunOptions) -> System:
     _require_complete(system)
     special = {
         "--bug": options.bug is not None,
-        "--tls": options.tls,
         "--reads": options.reads != OPTIONS["reads"].default,
         "--option retries": "retries" in options.workload_options,
     }

@@ -1,7 +1,6 @@
 """Decide which files of the store the pages may show, and read parts of them.
 
-Only the files of runs and campaigns are shown, never the private keys of a cluster's certificates
-or the nodes' data.
+Only the files of runs and campaigns are shown, never the nodes' data.
 """
 
 from __future__ import annotations

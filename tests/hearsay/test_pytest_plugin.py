@@ -208,7 +208,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
             hearsay_live(system=object())
 
         def test_live_only(hearsay_simulated):
-            hearsay_simulated(tls=True)
+            hearsay_simulated(network="hosts")
 
         @pytest.mark.hearsay("partition")
         def test_position(hearsay_live):
@@ -225,7 +225,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         "option 'colour' is not one of ",
         "--faults",
         "is not a hearsay.System",
-        "--tls: simulated runs do not have this option",
+        "--network: simulated runs do not have this option",
         "give options by name, not by position: ('partition',)",
     ):
         assert problem in said

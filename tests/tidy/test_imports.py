@@ -50,8 +50,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     SIMULATION: {CORE, PORTS, HOST, *FAULT_INTERFACES},
     f"{SIMULATION}.directed": {CORE, PORTS, HOST, MUTANTS},
     RUNTIME: {CORE, PORTS, HOST, MUTANTS, PROCESSES, OWN_PAGES, PROTOS, *FAULT_INTERFACES, *GRPC}
-    | {"starlette", "uvicorn", "cryptography", "grpc_health", "grpc_reflection"}
-    | {"prometheus_client", f"{HISTORIES}.spelling"},
+    | {"starlette", "uvicorn", f"{HISTORIES}.spelling"},
     "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "networkx", "starlette", "uvicorn"}
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.

@@ -20,7 +20,6 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.names import NodeId
 
 STATUS_TIMEOUT_S: Final = 0.5
@@ -30,15 +29,11 @@ ADMINISTRATION_TIMEOUT_S: Final = 5.0
 class Control:
     """The harness's own connections to the nodes, which listen at ``addresses``."""
 
-    def __init__(
-        self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None
-    ) -> None:
+    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
         self._addresses = addresses
         self._cluster = cluster
-        self._security = security
         self._connections = {
-            node: Connections({node: address}, cluster, security)
-            for node, address in addresses.items()
+            node: Connections({node: address}, cluster) for node, address in addresses.items()
         }
         self._requests = itertools.count(1)
 
@@ -60,7 +55,7 @@ class Control:
 
     async def administer(self, request: Administration, success: str) -> Evidence:
         """Send ``request`` to the leader; report the text ``success`` if it succeeds."""
-        async with Administrator(self._addresses, self._cluster, self._security) as administrator:
+        async with Administrator(self._addresses, self._cluster) as administrator:
             try:
                 answer = await administrator.ask(request, ADMINISTRATION_TIMEOUT_S)
             except NotConnected as error:

@@ -1,6 +1,6 @@
 """The built-in cluster: Raft in which followers pull entries; the default system.
 
-It is described to Hearsay as any other system is.  Its options are --bug, --tls and --reads.
+It is described to Hearsay as any other system is.  Its options are --bug and --reads.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from typing import Final, Self, assert_never
 from hearsay.histories.cluster.event import Wait
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.calls import ExchangeCalls
-from hearsay.lab.cluster.certificates import make_security
 from hearsay.lab.cluster.client import SessionClient
 from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.control import Control
@@ -45,7 +44,6 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.machine import Drifting
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import module_command
@@ -65,7 +63,7 @@ Below it, each process is on its own, so that faults have more to hit.
 class GossipRaft(System):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
-    messages: ExchangeCalls | None = ExchangeCalls()
+    messages = ExchangeCalls()
     smart_clients = True
     never_blocks = True
     tolerates_damage = True
@@ -75,7 +73,7 @@ class GossipRaft(System):
     inspector = SYSTEMS[BUILT_IN].inspector
     grace_ms = GRACE_MS
     interleaves_transactions = False
-    flags = ("--bug", "--tls", "--reads", "--option retries")
+    flags = ("--bug", "--reads", "--option retries")
 
     def for_run(self, options: RunOptions) -> Self:
         run = copy.copy(self)
@@ -86,7 +84,6 @@ class GossipRaft(System):
         self._options = options
         self._policy = policy_of(clients_of(options))
         self._damage_rng = options.stream("damage")
-        self._security: Security | None = None
         self._connections: Connections | None = None
         # The fault "crowd" needs many connections to refuse.
         self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
@@ -94,15 +91,10 @@ class GossipRaft(System):
         self._closing = AsyncExitStack()
         self._hurt: set[str] = set()
         """The nodes whose data were lost or damaged, and which have not answered since."""
-        if options.tls:
-            self.messages = None
 
     # --- life cycle ------------------------------------------------------------
 
     async def command(self, node: Node) -> list[str]:
-        certificates = _run_of(node) / "certificates" if self._options.tls else None
-        if certificates is not None and self._security is None:
-            self._security = make_security(certificates, node.members)
         if node.starts:  # After its failures, the old connection would wait before the next try.
             await self.control.disconnect(NodeId(node.name))
         spec = NodeSpec(
@@ -112,7 +104,6 @@ class GossipRaft(System):
             directory=node.directory,
             bug=self._options.bug,
             seed=self._options.stream("node", node.name).getrandbits(32),
-            tls=certificates,
         )
         arguments = spec.configure(_run_of(node).name)
         arguments += ["--quiet", "--faults", text_of(node.conditions)]
@@ -126,7 +117,7 @@ class GossipRaft(System):
         self._client_log = ClientLog(run / "clients.jsonl")
         self._closing.callback(self._client_log.close)
         addresses = {NodeId(node.name): _address(node) for node in nodes}
-        self.control = Control(addresses, self._cluster, self._security)
+        self.control = Control(addresses, self._cluster)
         self._closing.push_async_callback(self.control.disconnect, *addresses)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
@@ -139,7 +130,7 @@ class GossipRaft(System):
         if not self._shares or self._connections is None or self._connections.was_left:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
-            self._connections = Connections(addresses, self._cluster, self._security)
+            self._connections = Connections(addresses, self._cluster)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
             self._connections,

@@ -151,7 +151,7 @@ class System(abc.ABC):
             clients send them in bursts, to make them conflict.
         outlives_removal: True if a node's process goes on after ``remove_node``, so that its exit
             is a crash then, too.
-        flags: Which of "--bug", "--tls", "--reads" and "--option retries" your system obeys, by
+        flags: Which of "--bug", "--reads" and "--option retries" your system obeys, by
             reading the options in ``for_run``.  A run refuses the others.
         inspector: The name of your ``Inspector``, which checks and explains a run by the files of
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".

@@ -68,9 +68,8 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     on_termination(stop)
     try:
         port, incarnation = await server.start()
-        metrics = {} if server.metrics_address is None else {"metrics": server.metrics_address}
         if not arguments.quiet:
-            say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation, **metrics)
+            say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation)
         code = await server.wait()
     except LiveError as error:
         # The error is also printed on stderr, but operators' tools read this log.

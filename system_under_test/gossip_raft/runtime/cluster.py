@@ -12,8 +12,8 @@ from hearsay.system_under_test.gossip_raft.core.types import Incarnation
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
+    LOOPBACK,
     Configuration,
-    host_of,
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import ChildProcess, Death
@@ -34,8 +34,6 @@ class NodeSpec:
         timing, topology: The sections "timing" and "topology" of its configuration file.
         bug: The name of the mutant to run, if any.
         seed: Seed of its election timeouts; ``None`` draws one from the OS.
-        tls: The directory with its certificates; ``None`` for links without TLS.
-        metrics: The address at which it serves its metrics, if it does; port 0 means any free port.
         members: The initial members of the cluster; ``None`` for this node and all its peers.
     """
 
@@ -46,8 +44,6 @@ class NodeSpec:
     timing: Mapping[str, int] = field(default_factory=dict)
     bug: str | None = None
     seed: int | None = None
-    tls: Path | None = None
-    metrics: str | None = None
     topology: Mapping[str, int | str] = field(default_factory=dict)
     members: tuple[NodeId, ...] | None = None
 
@@ -60,8 +56,6 @@ class NodeSpec:
             # Sorted because all nodes must list the members in the same order.
             dict(sorted({**self.peers, self.id: self.address}.items())),
             timing=self.timing,
-            tls=None if self.tls is None else self.tls.resolve(),
-            metrics={} if self.metrics is None else {self.id: self.metrics},
             topology=self.topology,
             members=self.members,
         )
@@ -83,7 +77,6 @@ class Started:
     address: str
     pid: int
     incarnation: Incarnation
-    metrics: str | None = None
 
 
 class NodeProcess:
@@ -111,10 +104,8 @@ class NodeProcess:
         if self._started is None or not self.running:
             more = ["--rebuild", str(seconds_since_1970())] if rebuild else []
             said = await self._process.start(*self.spec.configure(self._cluster), *more)
-            address = f"{host_of(self.spec.address)}:{said['port']}"
-            self._started = Started(
-                address, said["pid"], Incarnation(said["incarnation"]), said.get("metrics")
-            )
+            address = f"{LOOPBACK}:{said['port']}"
+            self._started = Started(address, said["pid"], Incarnation(said["incarnation"]))
         return self._started
 
     async def kill(self) -> None:

@@ -6,18 +6,12 @@
      "nodes": {"n0": {"address": "127.0.0.1:7001"}, "n1": {"address": "127.0.0.1:7002"}},
      "gateway": {"address": "127.0.0.1:8000"},
      "timing": {"heartbeat_interval_ms": 100},
-     "topology": {"heartbeats": "gossip", "shape": "chained", "children_max": 2},
-     "tls": {"directory": "certificates"}}
+     "topology": {"heartbeats": "gossip", "shape": "chained", "children_max": 2}}
 
-``gateway``, ``timing``, ``topology`` and ``tls`` are optional. ``tls`` turns on mutual TLS on all
-links, with the certificates in that directory, which is relative to the configuration file.
-Addresses may name other hosts than 127.0.0.1 only with ``tls``.
-
-A node may also have ``"metrics": {"address": "127.0.0.1:9001"}``, where Prometheus finds its
-metrics.
+``gateway``, ``timing`` and ``topology`` are optional. Every address is on 127.0.0.1.
 
 ``"members": ["n0", ...]`` names the first members of the cluster if not all nodes are; the others
-join when they are added (``hearsay cluster add``).
+join when they are added with AdministerRPC.
 
 Every mistake is a ``ConfigurationError`` that names the file and the field. Unknown fields are
 mistakes, too.
@@ -84,7 +78,6 @@ class Configuration:
 
     Attributes:
         addresses: The address at which this process reaches each node; port 0 means any free port.
-        metrics: The addresses at which nodes serve their metrics, for those that do.
         members: The initial voters of the cluster; ``None`` means all nodes.
         timing, topology: The sections "timing" and "topology", as written in the file.
     """
@@ -95,8 +88,6 @@ class Configuration:
     gateway: str | None = None
     timing: Mapping[str, int] = field(default_factory=dict)
     members: tuple[NodeId, ...] | None = None
-    tls: Path | None = None
-    metrics: Mapping[NodeId, str] = field(default_factory=dict)
     topology: Mapping[str, int | str] = field(default_factory=dict)
 
     @property
@@ -143,15 +134,11 @@ class Configuration:
         nodes: dict[str, dict[str, object]] = {
             node: {"address": address} for node, address in self.addresses.items()
         }
-        for node, address in self.metrics.items():
-            nodes[node]["metrics"] = {"address": address}
         document: dict[str, object] = {"cluster": self.cluster, "nodes": nodes}
         if self.gateway is not None:
             document["gateway"] = {"address": self.gateway}
         if self.timing:
             document["timing"] = dict(self.timing)
-        if self.tls is not None:
-            document["tls"] = {"directory": str(self.tls)}
         if self.topology:
             document["topology"] = dict(self.topology)
         if self.members is not None:
@@ -159,17 +146,9 @@ class Configuration:
         return json.dumps(document, indent=2).encode() + b"\n"
 
 
-def host_of(address: str) -> str:
-    """Return the host of an address of the form host:port."""
-    return address.rpartition(":")[0]
-
-
-def is_allowed(address: str, *, has_tls: bool) -> bool:
-    """Return whether a cluster may use ``address``.
-
-    Without TLS only loopback is allowed, because nodes then answer anybody who can connect.
-    """
-    return address.startswith(f"{LOOPBACK}:") or (has_tls and bool(_ADDRESS.fullmatch(address)))
+def is_allowed(address: str) -> bool:
+    """Return whether ``address`` is on loopback: nodes answer anybody who can connect."""
+    return address.startswith(f"{LOOPBACK}:")
 
 
 def load_configuration(file: Path) -> Configuration:
@@ -196,27 +175,20 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     root = _Object(file, "", _parse_json(text, file))
     cluster = root.text("cluster")
     nodes = root.section("nodes")
-    addresses: dict[NodeId, str] = {}
-    metrics: dict[NodeId, str] = {}
-    for name in nodes.names():
-        node, section = NodeId(nodes.checked_name(name)), nodes.section(name)
-        if section.has("metrics"):
-            metrics[node] = section.section("metrics").address()
-        addresses[node] = section.address()
+    addresses = {
+        NodeId(nodes.checked_name(name)): nodes.section(name).address() for name in nodes.names()
+    }
     if not addresses:
         nodes.fail("", "must name at least one node")
     gateway = root.section("gateway").address() if root.has("gateway") else None
     timing = _timing(root.section("timing")) if root.has("timing") else {}
     topology = _topology(root.section("topology")) if root.has("topology") else {}
-    tls = root.section("tls").directory(file.parent) if root.has("tls") else None
     members = _members(root, addresses) if root.has("members") else None
     root.done()
     parts = {f"nodes.{node}": address for node, address in addresses.items()}
     parts |= {} if gateway is None else {"gateway": gateway}
-    places = parts | {f"nodes.{node}.metrics": address for node, address in metrics.items()}
-    _check_addresses(file, places, has_tls=tls is not None)
-    _require_reachable(file, parts)
-    return Configuration(file, cluster, addresses, gateway, timing, members, tls, metrics, topology)
+    _check_addresses(file, parts)
+    return Configuration(file, cluster, addresses, gateway, timing, members, topology)
 
 
 class _Object:
@@ -288,16 +260,6 @@ class _Object:
             self.fail("address", f"must be host:port, but is {text!r}")
         return f"{matched[1].lower()}:{int(matched[2])}"
 
-    def directory(self, base: Path) -> Path:
-        """Return the field ``directory`` as an absolute path, resolved against ``base``.
-
-        Call this last: it also calls ``done``, which rejects the object's remaining fields as
-        unknown.
-        """
-        directory = base / self.text("directory")
-        self.done()
-        return directory.absolute()
-
     def done(self) -> None:
         """Raise ``ConfigurationError`` for unknown fields: those that no method has read."""
         for name in self._unread:
@@ -358,22 +320,12 @@ def _topology(section: _Object) -> dict[str, int | str]:
     return topology
 
 
-def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
-    """Refuse loopback and 0.0.0.0 as addresses if the cluster spans several machines."""
-    hosts = {place: host_of(address) for place, address in parts.items()}
-    is_spread = any(host != LOOPBACK for host in hosts.values())
-    for place, host in hosts.items():
-        if is_spread and host in (LOOPBACK, "0.0.0.0"):  # noqa: S104  Rejected, not bound.
-            problem = f"other machines cannot connect to {host}; use the machine's own address"
-            raise ConfigurationError(file, f"{place}.address", problem)
-
-
-def _check_addresses(file: Path, places: Mapping[str, str], *, has_tls: bool) -> None:
-    """Refuse an address that is used twice. Without TLS, allow only loopback addresses."""
+def _check_addresses(file: Path, places: Mapping[str, str]) -> None:
+    """Refuse an address that is used twice, or is not on loopback."""
     taken: dict[str, str] = {}
     for place, address in places.items():
-        if not is_allowed(address, has_tls=has_tls):
-            problem = f'must be on {LOOPBACK} unless "tls" is set, but is {address!r}'
+        if not is_allowed(address):
+            problem = f"must be on {LOOPBACK}, but is {address!r}"
             raise ConfigurationError(file, f"{place}.address", problem)
         if address.endswith(":0"):
             continue

@@ -52,28 +52,9 @@ class NoAnswer(LiveError):
     """No answer came, so the message may or may not have been executed."""
 
 
-class CertificatesFailed(LiveError):
-    """The cluster's certificates cannot be made."""
-
-
 class BadRequest(LiveError, ValueError):
     """The HTTP client sent a request that is wrong."""
 
 
 class TooManyObjects(BadRequest):
     """The HTTP client sent more objects than may be written at once."""
-
-
-class Overloaded(LiveError):
-    """The gateway has too many requests under way to take this one; nothing was executed."""
-
-
-class BodyTooSlow(LiveError):
-    """The HTTP client did not send its body in time; nothing was executed."""
-
-
-class KeyReused(LiveError, ValueError):
-    """The HTTP client used an idempotency key that belongs to another request."""
-
-    def __init__(self, key: str) -> None:
-        super().__init__(f"Idempotency-Key {key!r} belongs to a request with another body")

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import random
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.messages import Message, Status, TransferLeadership
@@ -19,7 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.ports import Network, Recorder, Storage
+from hearsay.system_under_test.gossip_raft.ports import Network, Storage
 from hearsay.system_under_test.gossip_raft.runtime.clock import (
     MonotonicClock,
 )
@@ -29,16 +29,10 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirec
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 from hearsay.system_under_test.gossip_raft.runtime.faults.commands import NodeSideFaults
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
-from hearsay.system_under_test.gossip_raft.runtime.monitoring.probes import Probes
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
-from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, service_name
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import security_of
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.errors import ChildExitCode
-
-if TYPE_CHECKING:
-    from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import Observation
 
 HAND_OVER_MAX_S: Final = 3.0
 """The time limit, in seconds, for a stopping node to hand over leadership and finish its work.
@@ -71,7 +65,7 @@ class NodeServer:
         """Prepare the node without starting it.
 
         Raises:
-            ConfigurationError: ``node`` is unknown, or the timing or a certificate is invalid.
+            ConfigurationError: ``node`` is unknown, or the timing is invalid.
             StorageError: The trace cannot be opened.
         """
         config = configuration.node_config(node)
@@ -80,15 +74,13 @@ class NodeServer:
         self._hand_over_s: Final = min(2 * config.election_timeout_min_ns / 1e9, HAND_OVER_MAX_S)
         self._retiring: asyncio.Task[None] | None = None
         self._address = configuration.address(node)
-        security = self._security = security_of(configuration, node)
         self._incarnation = 0
         self._arrived: list[Message] = []
         self._ended: asyncio.Future[ChildExitCode] = asyncio.get_running_loop().create_future()
         self._clock = MonotonicClock() if faults is None else faults.clock
         self._network = GrpcNetwork(
-            node, peers, Codec(configuration.cluster), config.request_timeout_ns, security
+            node, peers, Codec(configuration.cluster), config.request_timeout_ns
         )
-        self._probes = Probes(service_name(GOSSIP_RAFT))
         owner = Owner(configuration.cluster, node)
         self._files = FileStorage(
             directory,
@@ -111,7 +103,7 @@ class NodeServer:
             return Node(config, durable, rng, now, None if mutant is None else mutant.rules())
 
         storage: Storage = self._files if mutant is None else mutant.storage(self._files)
-        network, storage, recorder = self._observed(configuration, storage)
+        network: Network = self._network
         if faults is not None:
             network = faults.failpoints.network(network)
             storage = faults.failpoints.storage(storage)
@@ -120,34 +112,11 @@ class NodeServer:
             clock=self._clock,
             network=network,
             storage=storage,
-            recorder=recorder,
+            recorder=LoggedRecorder(self._recorder),
             on_stopped=self._break_down,
             inbox_max=config.inbox_max,
         )
         self._network.find_with(self._address_of)
-        self._metrics_at = configuration.metrics.get(node, "")
-
-    def _observed(
-        self, configuration: Configuration, storage: Storage
-    ) -> tuple[Network, Storage, Recorder]:
-        """Return the host's network, storage and trace recorder, wrapped for metrics if enabled."""
-        self._observation: Observation | None = None
-        recorder: Recorder = LoggedRecorder(self._recorder)
-        if self._node not in configuration.metrics:
-            return self._network, storage, recorder
-        # Imported here because it takes a tenth of a node's startup time, and most nodes serve no
-        # metrics.
-        from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import (  # noqa: PLC0415
-            Observation,
-        )
-
-        seen = self._observation = Observation(self._peers, self._clock, lambda: self.status)
-        return seen.network(self._network), seen.storage(storage), seen.recorder(recorder)
-
-    @property
-    def metrics_address(self) -> str | None:
-        """Return where the metrics are served, once the node has started; ``None`` if nowhere."""
-        return None if self._observation is None else self._observation.address
 
     @property
     def status(self) -> Status | None:
@@ -162,14 +131,7 @@ class NodeServer:
             StorageError: The log is damaged or the disk fails.
         """
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
-        observation = self._observation
-        if observation is not None:
-            await observation.start(self._metrics_at, self._security)
-        port = await self._network.listen(
-            self._address,
-            None if observation is None else observation.metrics.served,
-            also=(self._probes,),
-        )
+        port = await self._network.listen(self._address)
         self._host.start()
         if self._files.torn_bytes:
             log.warning(
@@ -179,7 +141,6 @@ class NodeServer:
         if self._files.damage is not None:
             log.warning("fetching the data from the other nodes: %s", self._files.damage)
         self._network.deliver_to(self._receive)
-        self._probes.start()
         log.info("started", extra={"fields": {"port": port, "incarnation": self._incarnation}})
         return port, self._incarnation
 
@@ -206,10 +167,7 @@ class NodeServer:
     async def close(self) -> None:
         """Release the port and the files."""
         self._clock.cancel()
-        await self._probes.stop()
         await self._network.close()
-        if self._observation is not None:
-            await self._observation.close()
         self._files.close()
         self._recorder.close()
 
@@ -232,15 +190,10 @@ class NodeServer:
                 await finished.wait()
         self.stop()
 
-    def _peers(self) -> tuple[NodeId, ...]:
-        return self._host.node.peers if self._host.is_running else ()
-
     def _address_of(self, node: NodeId) -> str | None:
         return dict(self._host.node.membership.addresses).get(node)
 
     def _receive(self, message: Message) -> None:
-        if self._observation is not None:
-            self._observation.metrics.received(message)
         # Messages of one turn of the event loop are stepped together: one Ready, one sync.
         if not self._arrived:
             asyncio.get_running_loop().call_soon(self._hand_over)

@@ -55,7 +55,7 @@ def test_commands_are_grouped() -> None:
 @pytest.mark.parametrize("command", ["run", "campaign"])
 def test_options_of_the_built_in_cluster_stand_last(command: str) -> None:
     last = list(sections(command).items())[-1]
-    assert last == ("Only for the built-in cluster", ["--reads", "--bug", "--tls"])
+    assert last == ("Only for the built-in cluster", ["--reads", "--bug"])
 
 
 def test_a_group_without_a_command_shows_its_help() -> None:

@@ -44,7 +44,6 @@ EVERY = RunOptions(
     reads="lease",
     workload_options={"reads-percent": 40, "clients": "roaming"},
     bug="stale-read",
-    tls=True,
     seed=8,
 )
 """Run options in which every field differs from its default."""

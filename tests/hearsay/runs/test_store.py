@@ -137,7 +137,6 @@ def test_an_invalid_verdict_without_evidence_is_refused(tmp_path: Path) -> None:
 def test_the_printed_command_names_every_choice_that_is_no_default() -> None:
     options = RunOptions(seed=9, faults=("kill",), bug="stale-read", time_s=12.5)
     assert options.command() == "hearsay run --faults kill --time 12.5 --bug stale-read --seed 9"
-    assert RunOptions(seed=9, tls=True).command() == "hearsay run --tls --seed 9"
 
 
 def test_a_run_that_failed_elsewhere_is_adopted_with_all_its_files(tmp_path: Path) -> None:

@@ -189,7 +189,6 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
             ("--system", "system.py", "--bug", "stale-read"),
             "--bug: works only with the built-in cluster",
         ),
-        (("--system", "system.py", "--tls"), "--tls: works only with the built-in cluster"),
         (("--system", "system.py", "--option", "retries=none"), "--option retries: works only"),
         (
             ("--system", "system.py", "--nodes", "3", "--faults", "membership"),

@@ -439,7 +439,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         "a leader removes itself": ("golden/membership_remove_leader",),
         "who was removed deposes nobody": ("golden/membership_removed_cannot_depose",),
         "strangers": ("golden/membership_strangers_term",),
-        "live, in the clear and by TLS": ("test_nodes_join_leave_and_hand_over_under_load",),
+        "live": ("test_nodes_join_leave_and_hand_over_under_load",),
     },
     "D13": {
         "handing over": (

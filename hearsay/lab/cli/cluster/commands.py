@@ -1,4 +1,4 @@
-"""``hearsay cluster``: run and change a cluster by hand."""
+"""``hearsay cluster``: run a cluster by hand."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hearsay.cli.completion import complete_bug
 from hearsay.cli.options import JsonOption
 from hearsay.system_table import BUILT_IN, check_nodes
 
-app = typer.Typer(help="Run and change a cluster by hand.", rich_markup_mode=None)
+app = typer.Typer(help="Run a cluster by hand.", rich_markup_mode=None)
 
 ClusterConfiguration = Annotated[
     Path | None,
@@ -51,14 +51,13 @@ def cluster_up(
             autocompletion=complete_bug,
         ),
     ] = None,
-    tls: Annotated[bool, typer.Option("--tls", help="Use mutual TLS on every link.")] = False,
     rebuild: Rebuild = False,
 ) -> None:
     """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
     from hearsay.lab.cli.cluster.up import up
 
     check_nodes(BUILT_IN, nodes)
-    raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, tls=tls, rebuild=rebuild))
+    raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, rebuild=rebuild))
 
 
 @app.command("node")
@@ -100,50 +99,3 @@ def cluster_status(
     from hearsay.lab.cli.cluster.status import status
 
     raise typer.Exit(status(data, configuration, watch=watch, as_json=json))
-
-
-@app.command("add")
-def cluster_add(
-    name: Annotated[str, typer.Argument(help="Name of the new node.", metavar="NODE")],
-    configuration: ClusterConfiguration = None,
-    data: ClusterData = CLUSTER_DATA,
-) -> None:
-    """Start one more node and add it to a running cluster.
-
-    The node runs in this terminal until Ctrl-C, and stays a member until it is removed.
-    """
-    from hearsay.lab.cli.cluster.membership import add
-
-    raise typer.Exit(add(name, configuration, data))
-
-
-@app.command("remove")
-def cluster_remove(
-    name: Annotated[str, typer.Argument(help="Name of the node to remove.", metavar="NODE")],
-    configuration: ClusterConfiguration = None,
-    data: ClusterData = CLUSTER_DATA,
-) -> None:
-    """Remove a node from a running cluster.
-
-    The node's process keeps running, but no longer belongs to the cluster.
-    """
-    from hearsay.lab.cli.cluster.membership import remove
-
-    raise typer.Exit(remove(name, configuration, data))
-
-
-@app.command("transfer")
-def cluster_transfer(
-    name: Annotated[
-        str | None,
-        typer.Argument(
-            help="Name of the new leader; default: the node with the longest log.", metavar="NODE"
-        ),
-    ] = None,
-    configuration: ClusterConfiguration = None,
-    data: ClusterData = CLUSTER_DATA,
-) -> None:
-    """Make another node the leader."""
-    from hearsay.lab.cli.cluster.membership import transfer
-
-    raise typer.Exit(transfer(name, configuration, data))

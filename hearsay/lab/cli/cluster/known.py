@@ -7,15 +7,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.lab.cluster.certificates import make_security
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     Configuration,
-    host_of,
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.processes.errors import LiveError
 
 
@@ -32,18 +29,6 @@ def known_cluster(configuration: Path | None, data: Path) -> Configuration:
             f"there is no {FILE_NAME} here and no cluster in {data}; start one: hearsay cluster up"
         )
     return load_configuration(file)
-
-
-def set_up_tls(known: Configuration, *newcomers: str) -> Security | None:
-    """Create the missing TLS certificates, and return the TLS settings for clients.
-
-    ``newcomers`` names nodes that need a certificate but are not yet in the configuration. Return
-    ``None`` if the cluster does not use TLS.
-    """
-    if known.tls is None:
-        return None
-    served = filter(None, (known.gateway, *known.metrics.values()))
-    return make_security(known.tls, (*known.addresses, *newcomers), map(host_of, served))
 
 
 @contextmanager

@@ -29,7 +29,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     NotConnected,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, security_of
 from hearsay.system_under_test.names import NodeId
 
 ASK_TIMEOUT_S: Final = 1.0
@@ -59,8 +58,7 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     console = Terminal()
-    security = security_of(configuration, CLIENTS)
-    connections = Connections(configuration.addresses, configuration.cluster, security)
+    connections = Connections(configuration.addresses, configuration.cluster)
     redrawn = Live(console=console, auto_refresh=False) if watch and not as_json else None
     answered = False
     try:
@@ -89,8 +87,7 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
 
 async def has_held_an_election(configuration: Configuration) -> bool:
     """Return whether any node reports a term above 0."""
-    security = security_of(configuration, CLIENTS)
-    connections = Connections(configuration.addresses, configuration.cluster, security)
+    connections = Connections(configuration.addresses, configuration.cluster)
     try:
         asked = (_ask(connections, node, RequestId(1)) for node in connections.nodes)
         return any(status and status.term for status in await asyncio.gather(*asked))

@@ -13,7 +13,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
 from hearsay.files import replace_file, writing
-from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, set_up_tls
+from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster
 from hearsay.lab.cli.cluster.status import has_held_an_election
 from hearsay.limits import not_a_bug
 from hearsay.operating_system import require_linux
@@ -43,7 +43,6 @@ def up(
     data: Path,
     bug: str | None,
     *,
-    tls: bool = False,
     rebuild: bool = False,
 ) -> ExitCode:
     """Run a cluster until Ctrl-C, and write its configuration file into ``data``.
@@ -57,8 +56,6 @@ def up(
     require_linux()
     if bug is not None and bug not in CATALOGUE:
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
-    if tls and configuration is not None:
-        raise BadInput('--tls: cannot be used with a configuration file; set "tls" in that file')
     with writing(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
@@ -70,15 +67,7 @@ def up(
         ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(nodes)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
-        observed = {node: reserved.enter_context(closing(ReservedPort())) for node in addresses}
-        chosen = Configuration(
-            data / FILE_NAME,
-            "hand",
-            addresses,
-            gateway,
-            tls=(data / "certificates").resolve() if tls else None,
-            metrics={node: port.address for node, port in observed.items()},
-        )
+        chosen = Configuration(data / FILE_NAME, "hand", addresses, gateway)
         _write(chosen)
         return _run_all(chosen, data, bug, rebuild=rebuild)
 
@@ -94,8 +83,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
         known, node = known_cluster(configuration, data), NodeId(name)
         known.node_config(node)
         if node not in known.first_members:
-            raise BadInput(f'{known.file}: "members" lacks {node}; use: hearsay cluster add {node}')
-        _secure(known)
+            raise BadInput(f'{known.file}: "members" lacks {node}; add it there, or name a member')
         if not rebuild and not (data / node / IDENTITY).exists():
             if _mark(data, node).exists():
                 raise BadInput(
@@ -118,7 +106,6 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
             raise ConfigurationError(
                 known.file, "gateway", f"is missing; add {example} to this file"
             )
-        _secure(known)
         data.mkdir(parents=True, exist_ok=True)
         return asyncio.run(_serve(known, data, (), with_gateway=True))
 
@@ -138,16 +125,7 @@ def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool
     nodes, has_gateway = known.first_members, known.gateway is not None
     if _is_new(nodes, data, rebuild=rebuild):
         Terminal().print("The cluster is new and empty.")
-    _secure(known)
     return asyncio.run(_serve(known, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
-
-
-def _secure(known: Configuration) -> None:
-    """Make the certificates that are missing, and say where they are."""
-    if known.tls is not None:
-        new = "" if known.tls.exists() else "  (new; copy this directory to the other machines)"
-        set_up_tls(known)
-        Terminal().print(f"certificates  {known.tls}{new}")
 
 
 def _mark(data: Path, node: NodeId) -> Path:
@@ -188,8 +166,6 @@ async def _serve(
             timing=known.timing,
             topology=known.topology,
             bug=bug,
-            tls=known.tls,
-            metrics=known.metrics.get(node),
             members=known.members,
         )
         for node in nodes
@@ -200,13 +176,11 @@ async def _serve(
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)
     try:
-        scheme = "http" if known.tls is None else "https"
         for node, started in (await cluster.start_all(rebuild=rebuild)).items():
             _mark(data, node).touch()
-            seen = "" if started.metrics is None else f"  {scheme}://{started.metrics}/metrics"
-            console.print(f"{node}  {started.address}{seen}")
+            console.print(f"{node}  {started.address}")
         if with_gateway:
-            console.print(f"gateway  {scheme}://{await gateway.start()}")
+            console.print(f"gateway  http://{await gateway.start()}")
         console.print("Press Ctrl-C to stop.")
         await stop.wait()
     finally:
@@ -228,7 +202,7 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
     if lost and any(ran.values()) and not rebuild:
         raise BadInput(
             f"{data}: the data of {', '.join(lost)} are missing, although other nodes have data."
-            " To restore lost data, use --rebuild; to add a new node, use 'hearsay cluster add'"
+            " To restore lost data, use --rebuild"
         )
     if rebuild and not any(ran.values()):
         raise BadInput(

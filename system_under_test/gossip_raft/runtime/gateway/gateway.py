@@ -5,18 +5,14 @@ Start it with ``python -m hearsay.system_under_test.gossip_raft.runtime.gateway.
 1. ``POST /put_all`` (a JSON list of objects) is answered with 200 only when all objects are
    committed, as one log entry.
 2. 503 means that the request was not executed and never will be; 504, that its outcome is unknown.
-3. A ``/put_all`` with an ``Idempotency-Key`` header may be repeated after any answer or none: it is
-   executed once, and gets the original answer.
-4. If TLS is on, clients must show a certificate of the cluster.
-5. ``GET /kv/{key}`` is linearizable unless ``?consistency=`` asks for ``lease`` or ``local``; the
+3. ``GET /kv/{key}`` is linearizable unless ``?consistency=`` asks for ``lease`` or ``local``; the
    answer names its consistency. ``GET /log`` returns the objects that one node has applied and
    still keeps (PROTOCOL D11). The header ``Log-First`` says how many objects came before the first
    one returned. ``GET /log?from=N`` returns what comes after N objects, or 410 if some of that is
    compacted.
-6. A request beyond the limit of requests under way is answered with 503 immediately; a body that
-   does not come in time with 408; too many objects or bytes in one request with 413.
-7. The gateway learns within seconds of nodes that are added to the cluster.
-8. Requests made by web pages of other sites get 403. A wrong ``Host`` header gets 421.
+4. A request with too many objects or bytes is answered with 413.
+5. The gateway learns within seconds of nodes that are added to the cluster.
+6. Requests made by web pages of other sites get 403. A wrong ``Host`` header gets 421.
 """
 
 from __future__ import annotations
@@ -27,7 +23,6 @@ import os
 import re
 import secrets
 import socket
-import ssl
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -72,9 +67,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
-    LogCommand,
     LogIndex,
-    Position,
     Raw,
     RequestId,
     Term,
@@ -83,38 +76,21 @@ from hearsay.system_under_test.gossip_raft.runtime.clock import pause
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     LOOPBACK,
     Configuration,
-    host_of,
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     BadRequest,
-    BodyTooSlow,
     CodecError,
     ConfigurationError,
-    KeyReused,
     NoAnswer,
     NotConnected,
-    Overloaded,
     PortInUse,
     TooManyObjects,
 )
-from hearsay.system_under_test.gossip_raft.runtime.gateway.admission import (
-    BYTES_MAX,
-    REQUESTS_MAX,
-    RequestLimiter,
-    hang_up_on_silent,
-)
-from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_problems_to_stderr
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, SessionRunner
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GATEWAY, Server, start_server
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
-    CLIENTS,
-    Security,
-    describe_forgery,
-    security_of,
-)
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.own_pages import OwnPagesOnly
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
@@ -150,16 +126,8 @@ class GatewayService:
     a time. Sessions are reused, except those that timed out.
     """
 
-    def __init__(
-        self,
-        configuration: Configuration,
-        timeouts: SessionTimeouts,
-        security: Security | None = None,
-    ) -> None:
-        self.host: Final = host_of(configuration.gateway or "") or LOOPBACK
-        self._security = security
-        self._connections = Connections(configuration.addresses, configuration.cluster, security)
-        self._idempotent = IdempotentRequests(self._execute_as, self._commands_at)
+    def __init__(self, configuration: Configuration, timeouts: SessionTimeouts) -> None:
+        self._connections = Connections(configuration.addresses, configuration.cluster)
         self._timeouts = timeouts
         # The cluster never forgets a session, so no two gateways may ever use the same names.
         self._name = f"gateway-{secrets.token_hex(8)}"
@@ -180,10 +148,8 @@ class GatewayService:
         Raises:
             PortInUse: There is no free port.
         """
-        self._server, port = await start_server(
-            GATEWAY, self._serve_ack, f"{self.host}:0", security=self._security
-        )
-        self.acknowledge_to = f"{self.host}:{port}"
+        self._server, port = await start_server(GATEWAY, self._serve_ack, f"{LOOPBACK}:0")
+        self.acknowledge_to = f"{LOOPBACK}:{port}"
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
     async def close(self) -> None:
@@ -202,17 +168,6 @@ class GatewayService:
             is_usable = not runner.session.dead and not runner.session.busy
             if is_usable and nodes == self._connections.nodes:
                 self._idle.append(runner)
-
-    async def execute_once(self, key: str, request: Execute) -> Ending:
-        """Execute ``request`` at most once among all requests with ``key``, across all gateways.
-
-        The result describes only this attempt: even if it fails, an earlier one may have succeeded.
-
-        Raises:
-            BadRequest: The key is not valid.
-            KeyReused: This idempotency key was already used for different commands.
-        """
-        return await self._idempotent.execute(key, request)
 
     async def ask(self, node: NodeId, question: ReadLog | GetStatus) -> ClientReply | None:
         """Ask one node one question; return ``None`` if it does not answer."""
@@ -271,9 +226,6 @@ class GatewayService:
                 await self.ask(node, GetStatus())
                 await pause(LOOK_AGAIN)
 
-    async def _execute_as(self, client: ClientId, request: Execute) -> Ending:
-        return await self._call(self._new_runner(client), request)
-
     async def _call(self, runner: SessionRunner, request: Execute | ReadKeys) -> Ending:
         more = operations_of(request.commands) if isinstance(request, Execute) else 0
         if more and self._operations + more > OPERATIONS_UNDER_WAY_MAX:
@@ -287,19 +239,9 @@ class GatewayService:
             self._operations -= more
             del self._busy[client]
 
-    async def _commands_at(self, position: Position) -> tuple[LogCommand, ...] | None:
-        """Return the commands of the entry at ``position``; ``None`` if no node has it any more."""
-        for node in self._connections.nodes:
-            page = await self.ask(node, ReadLog(position.index, 1))
-            if isinstance(page, LogEntries):
-                for entry in page.entries:
-                    if (entry.term, entry.index) == (position.term, position.index):
-                        return entry.commands
-        return None
-
-    def _new_runner(self, client: ClientId | None = None) -> SessionRunner:
+    def _new_runner(self) -> SessionRunner:
         nodes = self._connections.nodes
-        client = ClientId(f"{self._name}-{self._sessions}") if client is None else client
+        client = ClientId(f"{self._name}-{self._sessions}")
         # Spread the first contacts over the nodes: each of them can take every request.
         contact = nodes[self._sessions % len(nodes)]
         self._sessions += 1
@@ -316,12 +258,6 @@ class GatewayService:
         except CodecError as error:
             call.refuse(grpc.StatusCode.INVALID_ARGUMENT, str(error))
             return
-        if self._security is not None:
-            said_by = call.speaker
-            if said_by != message.source or said_by not in self._connections.nodes:
-                problem = describe_forgery(said_by, message.source)
-                call.refuse(grpc.StatusCode.PERMISSION_DENIED, problem)
-                return
         if isinstance(message.body, AckEntries):
             runner = self._busy.get(message.body.session.client)
             if runner is not None:
@@ -332,13 +268,7 @@ class GatewayService:
 class GatewayHttp:
     """The HTTP routes of the gateway; everything else is in ``GatewayService``."""
 
-    def __init__(
-        self,
-        service: GatewayService,
-        requests_max: int = REQUESTS_MAX,
-        bytes_max: int = BYTES_MAX,
-    ) -> None:
-        """Build the application ``app``; the limits are those of ``RequestLimiter``."""
+    def __init__(self, service: GatewayService) -> None:
         self._service = service
         routes = Starlette(
             routes=[
@@ -347,10 +277,8 @@ class GatewayHttp:
                 Route("/kv/{key:path}", self._key),
                 Route("/status", self._status),
             ],
-            exception_handlers={Overloaded: _on_overload, BodyTooSlow: _on_slow_body},
         )
-        admission = RequestLimiter(routes, _overloaded, requests_max, bytes_max)
-        self.app: Final = OwnPagesOnly(admission, _problem, service.host)
+        self.app: Final = OwnPagesOnly(routes, _problem)
 
     async def _put_all(self, request: HttpRequest) -> Response:
         body = await _body(request)
@@ -364,16 +292,10 @@ class GatewayHttp:
             return _problem(400, str(error))
         if not commands:
             return _json(200, {"entries": 0})
-        key = request.headers.get("Idempotency-Key")
         try:
-            if key is None:
-                ending = await self._service.execute(Execute(commands))
-            else:
-                ending = await self._service.execute_once(key, Execute(commands))
-        except (BadRequest, CodecError) as error:
+            ending = await self._service.execute(Execute(commands))
+        except CodecError as error:
             return _problem(400, str(error))
-        except KeyReused as error:
-            return _problem(422, str(error))
         match ending:
             case CallAnswered(reply=Results(position=position)):
                 answer = {
@@ -382,9 +304,6 @@ class GatewayHttp:
                     "index": position.index,
                 }
                 return _json(200, answer)
-            case CallRefused(reason=reason) if key is not None:
-                said = f"this attempt was not executed, but an earlier one may have been: {reason}"
-                return _problem(503, said, retry_after_s=1)
             case _:
                 return _ended_badly(ending)
 
@@ -459,18 +378,6 @@ async def _body(request: HttpRequest) -> bytes | None:
     return bytes(body)
 
 
-def _overloaded(why: str) -> Response:
-    return _problem(503, f"not executed: overloaded: {why}", retry_after_s=1)
-
-
-async def _on_overload(_request: HttpRequest, error: Exception) -> Response:
-    return _overloaded(str(error))
-
-
-async def _on_slow_body(_request: HttpRequest, error: Exception) -> Response:
-    return _problem(408, str(error))
-
-
 def _ended_badly(ending: Ending) -> Response:
     match ending:
         case CallRefused(reason=reason):
@@ -515,48 +422,32 @@ async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> Chil
     """Run the gateway of ``configuration`` until SIGTERM.
 
     Raises:
-        ConfigurationError: The configuration has no gateway address, or a certificate is missing.
+        ConfigurationError: The configuration has no gateway address.
         PortInUse: The gateway's address cannot be listened on.
     """
     if configuration.gateway is None:
         raise ConfigurationError(configuration.file, "gateway", "is missing")
-    security = security_of(configuration, CLIENTS)
     listener = _listen(configuration.gateway)
-    service = GatewayService(configuration, timeouts, security)
+    service = GatewayService(configuration, timeouts)
     server = _HttpServer(
         uvicorn.Config(
             GatewayHttp(service).app,
-            host=service.host,
+            host=LOOPBACK,
             lifespan="off",
             log_config=None,
             access_log=False,
             timeout_graceful_shutdown=1,
-            **_https(security),
         )
     )
     # uvicorn stops on SIGTERM, and then raises it again, which must not kill this process.
     on_termination(lambda: None)
     try:
         await service.start()
-        watch = asyncio.create_task(hang_up_on_silent(server.server_state.connections))
         await server.serve([listener])
-        watch.cancel()
     finally:
         await service.close()
         listener.close()
     return ChildExitCode.STOPPED
-
-
-def _https(security: Security | None) -> dict[str, Any]:
-    """Return uvicorn's options for mutual TLS."""
-    if security is None:
-        return {}
-    return {
-        "ssl_ca_certs": security.authority_file,
-        "ssl_certfile": security.certificate_file,
-        "ssl_keyfile": security.key_file,
-        "ssl_cert_reqs": ssl.CERT_REQUIRED,
-    }
 
 
 def _listen(address: str) -> socket.socket:

@@ -22,7 +22,6 @@ from hearsay.system_under_test.gossip_raft.core.types import Membership, Request
 from hearsay.system_under_test.gossip_raft.runtime.clock import pause
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.names import Nanos, NodeId
 
 NAME: Final = "administrator"
@@ -37,11 +36,9 @@ class Administrator:
     with ``async with``, which closes its connections.
     """
 
-    def __init__(
-        self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None = None
-    ) -> None:
+    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
         self._cluster = cluster
-        self._connections = Connections(addresses, cluster, security)
+        self._connections = Connections(addresses, cluster)
         self._requests = itertools.count(1)
 
     async def __aenter__(self) -> Self:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, TypeAlias
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -17,14 +17,12 @@ Respond: TypeAlias = Callable[[grpc.StatusCode, str, bytes], None]
 class Call:
     """An incoming call that has yet to be answered.
 
-    The first ``answer``, ``refuse`` or ``give_up`` ends it; later ones do nothing. ``speaker`` is
-    the name in the caller's certificate, "" without TLS.
+    The first ``answer``, ``refuse`` or ``give_up`` ends it; later ones do nothing.
     """
 
-    __slots__ = ("_respond", "is_over", "speaker", "when_over")
+    __slots__ = ("_respond", "is_over", "when_over")
 
-    def __init__(self, speaker: str, respond: Respond) -> None:
-        self.speaker: Final = speaker
+    def __init__(self, respond: Respond) -> None:
         self._respond = respond
         self.is_over = False
         self.when_over: Callable[[], None] = _nothing

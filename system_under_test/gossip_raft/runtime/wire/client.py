@@ -38,7 +38,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoA
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import MESSAGE_BYTES_MAX, Peer
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 from hearsay.system_under_test.names import Nanos, NodeId
 
 CONNECT_TIMEOUT_S: Final = 0.5
@@ -73,15 +72,12 @@ class Connections:
     closed = 0
     """The number of connections that this process has closed so far."""
 
-    def __init__(
-        self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None = None
-    ) -> None:
+    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
         self.codec: Final = Codec(cluster)
         self.users: Final[set[GrpcClient]] = set()
         self.was_left = False
         self._given = frozenset(addresses)
         self._addresses = dict(addresses)
-        self._security = security
         self._peers: dict[str, Peer] = {}
 
     @property
@@ -143,7 +139,7 @@ class Connections:
 
     def _peer(self, target: str) -> Peer:
         if target not in self._peers:
-            self._peers[target] = Peer(self._addresses[NodeId(target)], self._security, target)
+            self._peers[target] = Peer(self._addresses[NodeId(target)])
             Connections.opened += 1
         return self._peers[target]
 

@@ -173,8 +173,8 @@ class Asker:
 
 # --- the server's end ----------------------------------------------------------------
 
-Begin: TypeAlias = Callable[[str, bytes, str, Respond], Call]
-"""A callback that starts to serve a call, given (method name, request, caller, ``Respond``)."""
+Begin: TypeAlias = Callable[[str, bytes, Respond], Call]
+"""A callback that starts to serve a call, given (method name, request, ``Respond``)."""
 
 
 class StreamContext(Protocol):
@@ -188,11 +188,8 @@ class StreamContext(Protocol):
 class Answerer:
     """The server's end of an ExchangeRPC stream: it serves requests and sends their replies."""
 
-    def __init__(
-        self, context: StreamContext, speaker: str, begin: Begin, reply_bytes_max: int
-    ) -> None:
+    def __init__(self, context: StreamContext, begin: Begin, reply_bytes_max: int) -> None:
         self._context = context
-        self._speaker = speaker
         self._begin = begin
         self._reply_bytes_max = reply_bytes_max - _OVERHEAD
         self._loop = asyncio.get_running_loop()
@@ -242,7 +239,7 @@ class Answerer:
         if number in self._waiting:
             raise CodecError(f"request number {number} is already in use on this stream")
         respond = partial(self._respond, number)
-        call = self._begin(question.method, question.request, self._speaker, respond)
+        call = self._begin(question.method, question.request, respond)
         if not call.is_over:
             expiry = self._loop.call_later(question.timeout_ns / 1e9, call.give_up)
             self._waiting[number] = call, expiry

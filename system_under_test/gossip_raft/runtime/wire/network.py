@@ -20,7 +20,6 @@ import grpc.aio
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
-    ClientRequest,
     Message,
     PullEntries,
     RequestVote,
@@ -36,13 +35,11 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
     GOSSIP_RAFT,
-    Observe,
     Peer,
     Server,
     parse_reply,
     start_server,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, Security, objection
 from hearsay.system_under_test.names import Nanos, NodeId
 
 IN_FLIGHT_MAX: Final = 64
@@ -69,14 +66,12 @@ class GrpcNetwork:
         peers: Mapping[NodeId, str],
         codec: Codec,
         request_timeout_ns: Nanos,
-        security: Security | None = None,
     ) -> None:
         self._node = node
         self._addresses = dict(peers)
         self._codec = codec
         self._request_timeout_ns = request_timeout_ns
-        self._security = security
-        self._peers: dict[tuple[str, str], Peer] = {}
+        self._peers: dict[str, Peer] = {}
         self._in_flight: Counter[str] = Counter()
         self._calls: set[asyncio.Future[bytes]] = set()
         self._waiting: dict[tuple[str, RequestId], Call] = {}
@@ -85,28 +80,13 @@ class GrpcNetwork:
         self._server: Server | None = None
         self._closed = False
 
-    async def listen(
-        self,
-        address: str,
-        observe: Observe | None = None,
-        also: tuple[grpc.GenericRpcHandler, ...] = (),
-    ) -> int:
+    async def listen(self, address: str) -> int:
         """Listen on ``address``, whose port may be 0; return the actual port.
-
-        ``observe`` is called for every call served. ``also`` has more services to offer on the same
-        port.
 
         Raises:
             PortInUse: The address cannot be listened on.
         """
-        self._server, port = await start_server(
-            GOSSIP_RAFT,
-            self._serve,
-            address,
-            security=self._security,
-            observe=observe,
-            also=also,
-        )
+        self._server, port = await start_server(GOSSIP_RAFT, self._serve, address)
         return port
 
     def deliver_to(self, receive: Callable[[Message], None]) -> None:
@@ -120,7 +100,7 @@ class GrpcNetwork:
     async def ask_own_node(self, message: Message) -> None:
         """Deliver a client request to the local node without gRPC; return when it is answered."""
         ended = asyncio.Event()
-        call = Call("", lambda *_: ended.set())
+        call = Call(lambda *_: ended.set())
         self._deliver(message, call)
         try:
             await ended.wait()
@@ -163,7 +143,7 @@ class GrpcNetwork:
         # AckEntries goes to an address that a client chose, so the host must be checked.
         target = NodeId(message.target)
         address = self._addresses.get(target) or self._look_up(target) or message.target
-        if not self._may_call(address):
+        if not is_allowed(address):
             log.warning("message to %s not sent: no known address", message.target)
             return
         if self._in_flight[address] >= IN_FLIGHT_MAX:
@@ -172,20 +152,11 @@ class GrpcNetwork:
         timeout_ns = self._request_timeout_ns
         if isinstance(message.body, PullEntries):
             timeout_ns = Nanos(timeout_ns + message.body.wait)
-        call = self._peer(address, message.target).start(encoded, timeout_ns / 1e9)
+        if address not in self._peers:
+            self._peers[address] = Peer(address)
+        call = self._peers[address].start(encoded, timeout_ns / 1e9)
         self._calls.add(call)
         call.add_done_callback(partial(self._end_call, address, message, encoded))
-
-    def _may_call(self, address: str) -> bool:
-        return is_allowed(address, has_tls=self._security is not None)
-
-    def _peer(self, address: str, target: str) -> Peer:
-        # The cache key includes the name, because a client may give a peer's address as its own.
-        name = target if self._is_node(target) else CLIENTS
-        peer = self._peers.get((address, name))
-        if peer is None:
-            peer = self._peers[address, name] = Peer(address, self._security, name)
-        return peer
 
     def _end_call(
         self, address: str, message: Message, encoded: WireRequest, call: asyncio.Future[bytes]
@@ -209,19 +180,6 @@ class GrpcNetwork:
         if reply.source == message.target and reply.request == message.request:
             self._receive(reply)
 
-    def _objection(self, identity: str, message: Message) -> str | None:
-        if identity == CLIENTS and not isinstance(message.body, ClientRequest):
-            # A client could otherwise pose as a new node whose name we do not know yet.
-            return "a client certificate does not allow messages between nodes"
-        members = {self._node, *self._addresses}
-        if self._is_node(message.source):
-            members.add(NodeId(message.source))
-        return objection(identity, message.source, members)
-
-    def _is_node(self, name: str) -> bool:
-        """Return whether ``name`` is a node of the configuration, or was added to the cluster."""
-        return name in self._addresses or self._look_up(NodeId(name)) is not None
-
     def _serve(self, request: WireRequest, call: Call) -> None:
         try:
             message = self._codec.decode(request)
@@ -230,12 +188,6 @@ class GrpcNetwork:
             log.warning("refused a request: %s", error)
             call.refuse(grpc.StatusCode.INVALID_ARGUMENT, str(error))
             return
-        if self._security is not None:
-            forged = self._objection(call.speaker, message)
-            if forged is not None:
-                log.warning("refused a request: %s", forged)
-                call.refuse(grpc.StatusCode.PERMISSION_DENIED, forged)
-                return
         self._deliver(message, call)
 
     def _check(self, message: Message) -> None:
@@ -250,10 +202,9 @@ class GrpcNetwork:
         if _highest_term(message) > TERM_MAX:
             raise CodecError("the term is impossibly high")
         body = message.body
-        if isinstance(body, AddServer) and not self._may_call(body.address):
-            wanted = f"on {LOOPBACK}" if self._security is None else "of the form host:port"
+        if isinstance(body, AddServer) and not is_allowed(body.address):
             raise CodecError(
-                f"cannot add {body.node}: its address {body.address!r} is not {wanted}"
+                f"cannot add {body.node}: its address {body.address!r} is not on {LOOPBACK}"
             )
 
     def _deliver(self, message: Message, call: Call) -> None:

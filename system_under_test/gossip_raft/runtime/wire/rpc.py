@@ -23,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, Por
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respond, parse_request
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import WireMessage, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.exchange import Answerer, Asker
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, Security, speaker
 
 GOSSIP_RAFT: Final = "GossipRaft"
 GATEWAY: Final = "Gateway"
@@ -66,8 +65,6 @@ _UNDECIDED: Final = (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CON
 
 log = logging.getLogger(__name__)
 
-Observe: TypeAlias = Callable[[str, str], None]
-"""Called for every call that ended, with its method and the name of its status code."""
 Serve: TypeAlias = Callable[[Any, Call], None]
 """A request handler: it gets the parsed request, and a ``Call`` that it must eventually answer."""
 
@@ -108,17 +105,10 @@ def service_name(service: str) -> str:
 
 
 class Peer:
-    """A gRPC channel to one address; under TLS, the server needs a certificate for ``name``."""
+    """A gRPC channel to one address."""
 
-    def __init__(self, address: str, security: Security | None = None, name: str = CLIENTS) -> None:
-        if security is None:
-            channel = grpc.aio.insecure_channel(address, options=CHANNEL_OPTIONS)
-        else:
-            channel = grpc.aio.secure_channel(
-                address,
-                security.channel_credentials(),
-                options=(*CHANNEL_OPTIONS, ("grpc.ssl_target_name_override", name)),
-            )
+    def __init__(self, address: str) -> None:
+        channel = grpc.aio.insecure_channel(address, options=CHANNEL_OPTIONS)
         self.channel: Final = channel
         self._open_stream: Any = channel.stream_stream(f"/{service_name(GOSSIP_RAFT)}/{EXCHANGE}")
         self._asker: Asker | None = None
@@ -179,16 +169,12 @@ def parse_reply(request: WireRequest, data: bytes) -> WireMessage:
 
 
 class Service:
-    """Serves the methods of one gRPC service, whether called as separate RPCs or over a stream.
+    """Serves the methods of one gRPC service, whether called as separate RPCs or over a stream."""
 
-    ``observe`` is called for each call that ends.
-    """
-
-    def __init__(self, name: str, serve: Serve, observe: Observe | None) -> None:
+    def __init__(self, name: str, serve: Serve) -> None:
         self._name = name
         self._methods = {method.name: method for method in METHODS[name]}
         self._serve = serve
-        self._observe = observe
         self._answerers: set[Answerer] = set()
 
     def end_streams(self) -> None:
@@ -196,17 +182,15 @@ class Service:
         for answerer in self._answerers:
             answerer.stop()
 
-    def begin(self, name: str, data: bytes, said_by: str, respond: Respond) -> Call:
+    def begin(self, name: str, data: bytes, respond: Respond) -> Call:
         """Parse a request for the method ``name`` and start serving it; return the new ``Call``.
 
         Parsing is done here because gRPC itself would log a traceback for a bad message.
         """
-        method = self._methods.get(name)
+        call, method = Call(respond), self._methods.get(name)
         if method is None:
-            call = Call(said_by, respond)
             call.refuse(grpc.StatusCode.UNIMPLEMENTED, f"unknown method {name!r}")
             return call
-        call = Call(said_by, respond if self._observe is None else self._observed(name, respond))
         try:
             request = parse_request(method.request, data)
         except CodecError as error:
@@ -233,7 +217,7 @@ class Service:
                 if not ended.done():
                     ended.set_result(response)
 
-            call = self.begin(name, data, speaker(context), respond)
+            call = self.begin(name, data, respond)
             try:
                 code, details, reply = await ended
             finally:
@@ -246,7 +230,7 @@ class Service:
         return serve
 
     async def _exchange(self, _: object, context: grpc.aio.ServicerContext[Any, Any]) -> None:
-        answerer = Answerer(context, speaker(context), self.begin, MESSAGE_BYTES_MAX)
+        answerer = Answerer(context, self.begin, MESSAGE_BYTES_MAX)
         self._answerers.add(answerer)
         try:
             await answerer.serve()
@@ -255,14 +239,6 @@ class Service:
             await context.abort(grpc.StatusCode.INVALID_ARGUMENT, str(error))
         finally:
             self._answerers.discard(answerer)
-
-    def _observed(self, name: str, respond: Respond) -> Respond:
-        def tell(code: grpc.StatusCode, details: str, reply: bytes) -> None:
-            if self._observe is not None:
-                self._observe(name, code.name)
-            respond(code, details, reply)
-
-        return tell
 
 
 class Server:
@@ -278,31 +254,18 @@ class Server:
         await self._server.stop(grace)
 
 
-async def start_server(
-    service: str,
-    serve: Serve,
-    address: str,
-    *,
-    security: Security | None = None,
-    observe: Observe | None = None,
-    also: tuple[grpc.GenericRpcHandler, ...] = (),
-) -> tuple[Server, int]:
+async def start_server(service: str, serve: Serve, address: str) -> tuple[Server, int]:
     """Start a gRPC server that passes calls of ``service`` to ``serve``; return (server, port).
-
-    ``also`` has more services to offer on the same port.
 
     Raises:
         PortInUse: The address cannot be listened on.
     """
     server = grpc.aio.server(options=SERVER_OPTIONS)
-    methods = Service(service, serve, observe)
+    methods = Service(service, serve)
     own = grpc.method_handlers_generic_handler(service_name(service), methods.handlers())
-    server.add_generic_rpc_handlers((own, *also))
+    server.add_generic_rpc_handlers((own,))
     try:
-        if security is None:
-            port = server.add_insecure_port(address)
-        else:
-            port = server.add_secure_port(address, security.server_credentials())
+        port = server.add_insecure_port(address)
     except RuntimeError as error:
         raise PortInUse(f"cannot listen on {address}") from error
     if port == 0:

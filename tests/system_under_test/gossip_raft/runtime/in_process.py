@@ -37,22 +37,12 @@ class NodeInProcess:
 
 @asynccontextmanager
 async def node_in_process(
-    directory: Path,
-    tls: Path | None = None,
-    *,
-    peer: str | None = NOBODY,
-    metrics: bool = False,
+    directory: Path, *, peer: str | None = NOBODY
 ) -> AsyncIterator[NodeInProcess]:
     """Start n0 of the cluster "test"; ``peer`` is n1's address, or ``None`` if n0 is alone."""
     n0 = NodeId("n0")
     addresses = {n0: "127.0.0.1:0"} | ({} if peer is None else {NodeId("n1"): peer})
-    configuration = Configuration(
-        directory / FILE_NAME,
-        "test",
-        addresses,
-        tls=tls,
-        metrics={n0: "127.0.0.1:0"} if metrics else {},
-    )
+    configuration = Configuration(directory / FILE_NAME, "test", addresses)
     data = DataDirectory(directory)
     handler = logging.FileHandler(data.server_log)
     handler.setFormatter(JsonLines())

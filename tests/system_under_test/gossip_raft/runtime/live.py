@@ -42,7 +42,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, load_security
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import LiveError
@@ -61,15 +60,9 @@ class LiveCluster:
         self,
         directory: Path,
         size: int = 3,
-        tls: Path | None = None,
         timing: Mapping[str, int] = MappingProxyType({}),
     ) -> None:
-        """Prepare the cluster without starting it.
-
-        ``tls`` is the directory of the certificates for n0, n1, ... and the clients.
-        """
-        self.tls = tls
-        self.security = None if tls is None else load_security(tls, CLIENTS)
+        """Prepare the cluster without starting it."""
         self._ports = {NodeId(f"n{number}"): ReservedPort() for number in range(size)}
         self.addresses = {node: port.address for node, port in self._ports.items()}
         self.directory = directory
@@ -83,7 +76,6 @@ class LiveCluster:
                     peers={peer: a for peer, a in self.addresses.items() if peer != node},
                     directory=directory / node,
                     timing={**TIMING, **timing},
-                    tls=tls,
                 )
                 for node, address in self.addresses.items()
             ],
@@ -98,7 +90,7 @@ class LiveCluster:
 
     def client(self, contact: str = "n0", timeouts: SessionTimeouts = PATIENCE) -> GrpcClient:
         name = ClientId(f"c{next(self._names)}")
-        connections = Connections(self.addresses, "test", self.security)
+        connections = Connections(self.addresses, "test")
         return GrpcClient(name, connections, NodeId(contact), timeouts)
 
     async def write(self, *commands: Command, contact: str = "n0") -> Results:
@@ -131,14 +123,12 @@ class LiveCluster:
 
     def configuration(self, gateway: str) -> Path:
         file = self.directory / "cluster-configuration.json"
-        file.write_bytes(
-            Configuration(file, "test", self.addresses, gateway, tls=self.tls).encode()
-        )
+        file.write_bytes(Configuration(file, "test", self.addresses, gateway).encode())
         return file
 
     async def statuses(self) -> dict[NodeId, Status]:
         statuses = {}
-        connections = Connections(self.addresses, "test", self.security)
+        connections = Connections(self.addresses, "test")
         for node in self.addresses:
             message = Message("test", node, RequestId(1), Term(0), (), GetStatus())
             try:
@@ -173,10 +163,9 @@ def _leads(status: Status) -> bool:
 async def live_cluster(
     directory: Path,
     size: int = 3,
-    tls: Path | None = None,
     timing: Mapping[str, int] = MappingProxyType({}),
 ) -> AsyncIterator[LiveCluster]:
-    cluster = LiveCluster(directory, size, tls, timing)
+    cluster = LiveCluster(directory, size, timing)
     try:
         await cluster.processes.start_all()
         yield cluster

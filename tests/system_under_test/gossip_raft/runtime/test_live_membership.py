@@ -6,7 +6,6 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -25,7 +24,6 @@ from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, P
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
-from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.ports import ReservedPort
@@ -39,15 +37,12 @@ from tests.system_under_test.gossip_raft.runtime.live import (
 pytestmark = pytest.mark.live
 
 N3 = NodeId("n3")
-NOW = datetime.fromtimestamp(Path(__file__).stat().st_mtime, UTC)
 TIME_S = 30.0
 
 
 @asynccontextmanager
 async def fourth(cluster: LiveCluster) -> AsyncIterator[NodeProcess]:
     """Start n3, which knows the other nodes, but is not a member yet."""
-    if cluster.tls is not None:
-        make_certificates(cluster.tls, [N3], NOW)  # Signed by the existing authority.
     port = ReservedPort()
     spec = NodeSpec(
         id=N3,
@@ -55,7 +50,6 @@ async def fourth(cluster: LiveCluster) -> AsyncIterator[NodeProcess]:
         peers=dict(cluster.addresses),
         directory=cluster.directory / N3,
         timing=TIMING,
-        tls=cluster.tls,
         members=tuple(cluster.addresses),
     )
     node = NodeProcess("test", spec, cluster.deaths.put_nowait)
@@ -75,7 +69,7 @@ class Writer:
         self.progress = asyncio.Event()
         self._stopping = False
         addresses = {**cluster.addresses, N3: fourth}
-        connections = Connections(addresses, "test", cluster.security)
+        connections = Connections(addresses, "test")
         self._client = GrpcClient(ClientId(name), connections, NodeId("n0"), PATIENCE)
         self._name = name
         self._task = asyncio.get_running_loop().create_task(self._run())
@@ -105,19 +99,12 @@ async def progress(writers: Iterable[Writer]) -> None:
             await writer.progress.wait()
 
 
-@pytest.mark.parametrize(
-    "tls",
-    [pytest.param(False, marks=pytest.mark.deep, id="in the clear"), pytest.param(True, id="TLS")],
-)
-async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bool) -> None:
-    certificates = tmp_path / "tls" if tls else None
-    if certificates is not None:
-        make_certificates(certificates, ["n0", "n1", "n2"], NOW)
-    async with live_cluster(tmp_path, tls=certificates) as cluster, fourth(cluster) as n3:
+async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None:
+    async with live_cluster(tmp_path) as cluster, fourth(cluster) as n3:
         await cluster.write(Put("x", 1))
         address = (await n3.start()).address
         writers = [Writer(f"w{number}", cluster, address) for number in range(4)]
-        async with Administrator(cluster.addresses, "test", cluster.security) as admin:
+        async with Administrator(cluster.addresses, "test") as admin:
             first, _ = await admin.leader()
             await progress(writers)
             assert isinstance(await admin.ask(AddServer(N3, address), TIME_S), Results)
@@ -147,7 +134,7 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bo
             await progress(writers)
         for writer in writers:
             await writer.stop()
-        connections = Connections({N3: address}, "test", cluster.security)
+        connections = Connections({N3: address}, "test")
         client = GrpcClient(ClientId("last"), connections, N3, PATIENCE)
         ending = await client.call(Execute((Put("y", 1),)))
         assert isinstance(ending, CallAnswered)

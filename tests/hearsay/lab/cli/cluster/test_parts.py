@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import signal
-import ssl
 import subprocess
 from collections.abc import Mapping
 from contextlib import ExitStack, closing
@@ -22,8 +21,6 @@ from tests.hearsay.cli.hearsay import command, hearsay_here
 from tests.hearsay.lab.cli.cluster.test_up import STOP_TIMEOUT_S, children_of
 from tests.processes import TIMEOUT_S, eventually
 
-TLS = {"tls": {"directory": "certificates"}}
-
 
 def configure(folder: Path, addresses: list[str], more: Mapping[str, object]) -> None:
     nodes = {f"n{number}": {"address": address} for number, address in enumerate(addresses)}
@@ -38,7 +35,7 @@ def greeting(part: subprocess.Popen[str]) -> str:
 
 @pytest.mark.deep
 @pytest.mark.live
-def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
+def test_parts_in_different_terminals_form_a_cluster(tmp_path: Path) -> None:
     with ExitStack() as stack:
 
         def start(*arguments: str) -> subprocess.Popen[str]:
@@ -48,21 +45,16 @@ def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
             stack.callback(part.kill)
             return part
 
-        port = stack.enter_context(closing(ReservedPort()))
-        hosts = [port.address.replace(LOOPBACK, f"127.0.0.{n}") for n in (2, 3, 4)]
-        configure(tmp_path, hosts, {**TLS, "gateway": {"address": "127.0.0.5:0"}})
+        hosts = [stack.enter_context(closing(ReservedPort())).address for _ in range(3)]
+        configure(tmp_path, hosts, {"gateway": {"address": f"{LOOPBACK}:0"}})
         n0, n1, gateway = start("node", "n0"), start("node", "n1"), start("gateway")
         assert "starts as a new node" in greeting(n0)
         assert hosts[1] in greeting(n1)
         url = greeting(gateway).split()[-1]
-        keys = tmp_path / "certificates"
-        context = ssl.create_default_context(cafile=keys / "ca.pem")
-        context.load_cert_chain(keys / "_clients.pem", keys / "_clients.key")
-        with httpx.Client(verify=context, timeout=TIMEOUT_S, trust_env=False) as http:
+        with httpx.Client(timeout=TIMEOUT_S, trust_env=False) as http:
             eventually(lambda: http.post(f"{url}/put_all", json=[{"a": 1}]).status_code == 200)
             assert http.get(f"{url}/log", headers={"Host": "evil.example"}).status_code == 421
 
-        (keys / "ca.key").unlink()
         assert "copies the others' data before it votes" in greeting(start("node", "n2"))
         n0.send_signal(signal.SIGINT)
         assert n0.wait(STOP_TIMEOUT_S) == 0
@@ -79,10 +71,9 @@ def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
     ("typed", "address", "more", "said"),
     [
         ("node n7", "127.0.0.1:2", {}, "'n7' is not one of n0, n1"),
-        ("node n1", "127.0.0.1:2", {"members": ["n0"]}, "hearsay cluster add n1"),
+        ("node n1", "127.0.0.1:2", {"members": ["n0"]}, "lacks n1"),
         ("gateway", "127.0.0.1:2", {}, "gateway: is missing"),
-        ("node n0", "db.example:2", {}, 'n1.address: must be on 127.0.0.1 unless "tls" is set'),
-        ("node n0", "db.example:2", TLS, "n0.address: other machines cannot connect to 127.0.0.1"),
+        ("node n0", "db.example:2", {}, "n1.address: must be on 127.0.0.1"),
     ],
 )
 def test_a_part_that_cannot_work_is_refused(

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import select
 import shutil
 import signal
-import ssl
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -69,21 +67,12 @@ def roles(data: Path) -> dict[str, str | None]:
 
 @pytest.mark.deep
 @pytest.mark.live
-def test_a_cluster_with_tls_is_used_looked_at_and_stopped(tmp_path: Path) -> None:
+def test_a_cluster_is_used_looked_at_and_stopped(tmp_path: Path) -> None:
     data = tmp_path / "data"
-    with cluster_up(data, "--tls") as (up, url):
-        context = ssl.create_default_context(cafile=data / "certificates" / "ca.pem")
-        with httpx.Client(verify=context) as http, pytest.raises(httpx.TransportError):
-            http.get(f"{url}/log")
-        clients = data / "certificates" / "_clients"
-        context.load_cert_chain(f"{clients}.pem", f"{clients}.key")
-        with httpx.Client(verify=context, timeout=30) as http:
+    with cluster_up(data) as (up, url):
+        with httpx.Client(timeout=30) as http:
             assert http.post(f"{url}/put_all", json=[{"a": 1}]).status_code == 200
             assert sorted(map(str, roles(data).values())) == ["follower", "follower", "leader"]
-            configuration = json.loads((data / "cluster-configuration.json").read_text())
-            for node in configuration["nodes"].values():
-                page = http.get(f"https://{node['metrics']['address']}/metrics").text
-                assert "hearsay_up 1.0" in page
 
         nodes = [pid for pid in children_of(up.pid) if node_name(pid) == "n1"]
         os.kill(nodes[0], signal.SIGKILL)
@@ -165,21 +154,6 @@ def test_status_without_a_configuration_is_bad_input(tmp_path: Path) -> None:
     assert done.returncode == 2
     assert "start one: hearsay cluster up" in done.stderr
     assert len(done.stderr.splitlines()) == 1
-
-
-def test_tls_is_chosen_by_option_or_by_file_not_both(tmp_path: Path) -> None:
-    done = hearsay_here("cluster", "up", "--tls", "--configuration", tmp_path / "c.json")
-    assert done.returncode == 2
-    assert done.stderr.startswith("hearsay: --tls: cannot be used with a configuration file")
-
-
-def test_certificates_that_cannot_be_made_are_the_environments_fault(tmp_path: Path) -> None:
-    (tmp_path / "certificates").write_text("in the way")
-    done = hearsay_here("cluster", "up", "--tls", "--gateway-port", "0", "--data", tmp_path)
-    assert done.returncode == 4
-    assert "certificates" in done.stderr
-    assert len(done.stderr.splitlines()) == 1
-    gc.collect()  # A port that is still reserved now causes a warning, which fails this test.
 
 
 def test_lag_and_membership_are_told_by_the_longest_log() -> None:

@@ -197,11 +197,11 @@ class Service:
 
     def __init__(self, stream: Stream) -> None:
         self.begun: asyncio.Queue[tuple[str, bytes, Call]] = asyncio.Queue()
-        self.answerer = Answerer(stream, "n1", self._begin, REPLY_BYTES_MAX)
+        self.answerer = Answerer(stream, self._begin, REPLY_BYTES_MAX)
         self.serving = asyncio.ensure_future(self.answerer.serve())
 
-    def _begin(self, method: str, request: bytes, speaker: str, respond: Respond) -> Call:
-        call = Call(speaker, respond)
+    def _begin(self, method: str, request: bytes, respond: Respond) -> Call:
+        call = Call(respond)
         if method == "now":
             call.answer(wire.Questions())
         else:
@@ -229,7 +229,6 @@ async def test_questions_are_answered_in_the_order_of_their_answers(stream: Stre
     service = Service(stream)
     stream.ask(question(7), question(5))
     first, second = await service.next(), await service.next()
-    assert (first.speaker, second.speaker) == ("n1", "n1")
     second.answer(reply_of())
     assert await stream.answers() == [
         wire.Answer(number=5, reply=reply_of().SerializeToString()),
