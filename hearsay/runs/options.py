@@ -10,7 +10,7 @@ import random
 import shlex
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, get_args, get_type_hints
+from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
 import msgspec
 from msgspec import NODEFAULT, Struct, structs
@@ -38,11 +38,6 @@ GivenOptions: TypeAlias = Mapping[str, Any]
 
 For a missing option, a live run uses the default, and a simulated run draws a value from its seed.
 """
-
-if TYPE_CHECKING:
-    _SystemName: TypeAlias = str
-else:  # Older files have null for the built-in cluster; ``RunOptions`` replaces it when decoded.
-    _SystemName = str | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +119,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     workload_alias: str | None = None
     """Another tool's name by which the user asked for the workload, such as "g-counter"."""
     system: Annotated[
-        _SystemName,
+        str,
         RunOption(
             help="System to test: your own, as FILE.py, FILE.py:NAME or MODULE:NAME; or one that "
             "comes with Hearsay ('hearsay systems' lists them).",
@@ -298,10 +293,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
 
     Before the earliest of these times, the run is identical to one without branches.
     """
-
-    def __post_init__(self) -> None:
-        stored: object = self.system
-        structs.force_setattr(self, "system", BUILT_IN if stored is None else stored)
 
     def stream(self, *path: str) -> random.Random:
         """Return the independent random generator named by ``path``, such as ("workload",)."""

@@ -5,26 +5,11 @@ from __future__ import annotations
 from typing import Any, Final
 
 from msgspec import Struct, field
-from msgspec.structs import replace
 
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 
 SCHEMA_VERSION: Final = 2
-
-
-def as_of(schema_version: int, options: RunOptions) -> RunOptions:
-    """Translate options that were stored under an older ``schema_version`` to today's meaning.
-
-    Before version 2 there was no option for retries: clients always did what is now called
-    "exactly-once".
-    """
-    if schema_version >= 2:
-        return options
-    return replace(
-        options,
-        workload_options={"retries": "exactly-once", **options.workload_options},
-    )
 
 
 class Script(Struct, frozen=True, kw_only=True):

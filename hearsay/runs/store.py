@@ -34,7 +34,7 @@ from hearsay.histories.spelling import did_you_mean
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
-from hearsay.runs.record import SCHEMA_VERSION, RunRecord, as_of
+from hearsay.runs.record import SCHEMA_VERSION, RunRecord
 from hearsay.runs.verdict_file import read_verdicts
 
 LATEST = "latest"
@@ -157,9 +157,7 @@ class RunDirectory:
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-        record = read_json(self.record, RunRecord, SCHEMA_VERSION)
-        options = as_of(record.schema_version, record.options)
-        return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, options=options)
+        return read_json(self.record, RunRecord, SCHEMA_VERSION)
 
     def write_record(self, record: RunRecord) -> None:
         """Write ``run.json``; raise ``OSError`` if that fails."""

@@ -24,7 +24,7 @@ from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, 
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.runs.options import RunOptions
-from hearsay.runs.record import SCHEMA_VERSION, Script, as_of
+from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 
@@ -131,9 +131,7 @@ def write_regression(path: Path, regression: Regression) -> None:
 
 def read_regression(path: Path) -> Regression:
     """Read a file; raise ``BadInput`` if it is missing, malformed or of an unknown version."""
-    read = read_json(path, Regression, SCHEMA_VERSION)
-    options = as_of(read.schema_version, read.options)
-    return msgspec.structs.replace(read, schema_version=SCHEMA_VERSION, options=options)
+    return read_json(path, Regression, SCHEMA_VERSION)
 
 
 def read_steps(directory: Path) -> dict[str, int]:

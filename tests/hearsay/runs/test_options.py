@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 import tomllib
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -16,13 +15,10 @@ from hearsay.driver.planning import live_options
 from hearsay.errors import BadInput
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.record import as_of
 from hearsay.runs.resolve import check_options, clients_of, read_options, workload_of
-from hearsay.runs.store import RunDirectory
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.peers import PEERS
-from tests.hearsay.runs.test_store import record
 
 EVERY = RunOptions(
     workload="append",
@@ -153,17 +149,6 @@ def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem
     with pytest.raises(BadInput) as caught:
         check_options(options)
     assert str(caught.value).startswith(problem)
-
-
-def test_clients_of_a_run_from_before_there_were_options_repeat_requests(tmp_path: Path) -> None:
-    old = msgspec.structs.replace(record(), schema_version=1)
-    run = RunDirectory(tmp_path)
-    run.record.write_bytes(msgspec.json.encode(old))
-    assert run.read_record().options.workload_options == {"retries": "exactly-once"}
-    run.record.write_bytes(msgspec.json.encode(msgspec.structs.replace(old, schema_version=2)))
-    assert run.read_record().options.workload_options == {}
-    chosen = RunOptions(seed=1, workload_options={"retries": "none"})
-    assert as_of(1, chosen) == chosen
 
 
 def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:

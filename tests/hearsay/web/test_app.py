@@ -84,7 +84,7 @@ def store(tmp_path: Path) -> Path:
     )
     judge(root, wrong, Invalid((anomaly,)))
     wrong.report.write_text("<script>report()</script>")
-    keys = wrong.path / "certificates"
+    keys = wrong.path / "certificates"  # As a user's system might make them.
     keys.mkdir()
     (keys / "n0.key").write_text(SECRET)
     (tmp_path / "outside.txt").write_text(SECRET)

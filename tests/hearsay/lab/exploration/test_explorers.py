@@ -31,6 +31,13 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     assert list(lines(simulate(stored))) == list(lines(last))
 
 
+def test_a_stored_run_with_a_broken_world_is_bad_input(tmp_path: Path) -> None:
+    run = store_run(tmp_path, simulate(draw_plan(0, {"time_s": 1.0})))
+    run.record.write_text(run.record.read_text().replace('"rare": ', '"rare": "x", "was": '))
+    with pytest.raises(BadInput, match=r"run\.json: world: .*rare"):
+        read_plan(run)
+
+
 def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
     plan = next(
         plan
