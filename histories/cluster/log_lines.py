@@ -19,7 +19,7 @@ _STACK_TRACE: Final = re.compile(
     r"|During handling of the above|The above exception was|Traceback \(most"  # Python
     r"|hearsay: "  # Not the program's at all.
 )
-_FATAL: Final = re.compile(r"(?i:panic(?!ked at \S+:$)|fatal|critical|assert|exception)|\wError\b")
+_FATAL: Final = re.compile(r"(?i:panic(?!ked at \S+:$)|fatal|critical|assert|exception)|Error\b")
 _VARYING: Final = re.compile(
     r"(?<![\w/])/[^\s'\":,)]+"  # An absolute path.
     r"|[\w-]*\d[\w-]*"  # A number, or a word with one: n0, k17, 0x7f3a, 20ms.

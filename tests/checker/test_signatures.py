@@ -146,6 +146,7 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
             "Unexpected exception, exiting\njava.lang.StackOverflowError\n\tat A.main(A.java:1)",
             "exit code 1: java.lang.StackOverflowError",
         ),
+        (EXITS, "OSError: survived\nError: no log", "exit code 1: Error: no log"),
         (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),
         ("was killed by SIGABRT", "double free", "SIGABRT: double free"),
         (SEGV, "compacting", "SIGSEGV"),
