@@ -289,7 +289,8 @@ class LifeCycle(Linked, Machines, Operator):
         if self._has_refused(death) or self._has_departed(death.name):
             return
         node, farewell = NodeId(death.name), "\n".join(death.last_log_lines)
-        if node in self._disks:  # The node may have served on for a while, in spite of the error.
+        # It may have served on for a while before it gave up; but no signal is such a decision.
+        if node in self._disks and death.status >= 0:
             self._disks[node].hear(LoggedLine(node=node, text=fatal_line(death.last_log_lines)))
         if self._had_disk_error(node):
             if self.on_death is not None and not self._disks[node].conditions:
