@@ -32,7 +32,7 @@ from hearsay.exit_codes import ExitCode
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.systems.processes import SystemRunner
+from hearsay.live.system import LiveSystem
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 HEARSAY: Final = (sys.executable, "-m", "hearsay")
@@ -201,7 +201,7 @@ async def bare_etcd_rate(folder: Path, seconds: float, calls: Iterator[Call]) ->
             client.close()
         return answers
 
-    async with SystemRunner(system, NODES, folder / "bare", random.Random(0)):
+    async with LiveSystem(system, NODES, folder / "bare", random.Random(0)):
         nodes = itertools.islice(itertools.cycle(system.nodes.values()), CONCURRENCY)
         ends = itertools.repeat(now_ns() + int(seconds * 1e9))
         with ThreadPoolExecutor(CONCURRENCY) as threads:

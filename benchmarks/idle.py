@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Any, Final
 
-from hearsay import Call, CompareAndSet, Node, Ok, Outcome, Read, System, Write
+from hearsay import Call, CompareAndSet, Defaults, Node, Ok, Outcome, Read, System, Write
 
 LISTENER: Final = """
 import socket, sys
@@ -59,7 +59,7 @@ class AsyncClient:
 class Idle(System):
     """One node that only listens; ``--set plain=yes`` chooses clients without ``async``."""
 
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
     plain: bool = False
 
     def __init__(self) -> None:

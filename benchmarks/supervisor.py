@@ -21,11 +21,11 @@ from rich.table import Table
 
 from benchmarks.cluster.etcd import EtcdCluster
 from benchmarks.measure import Limit
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import FailSync, Fault, FillDisk, LosePower
 from hearsay.nemesis.target import All
 from hearsay.systems.bundled.etcd import Etcd
 from hearsay.systems.interface.node import Node
-from hearsay.systems.processes import SystemRunner
 
 PLANS: Final[Mapping[str, Sequence[Fault]]] = {
     "no supervisor": (),
@@ -54,7 +54,7 @@ async def measure(nodes: int, turns: int, seconds: float) -> dict[tuple[str, int
         for name, faults in PLANS.items():
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             system = Located()
-            runner = SystemRunner(system, nodes, directory, random.Random(0), faults=faults)
+            runner = LiveSystem(system, nodes, directory, random.Random(0), faults=faults)
             await stack.enter_async_context(runner)
             clusters[name] = cluster = EtcdCluster("", directory)
             stack.push_async_callback(cluster.stop)

@@ -63,7 +63,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
         Anomaly(
             kind="log alarm",
             symptom=without_numbers(alarm.line),
-            source="System.log_alarms",
+            source="Logs.alarms",
             evidence=(),
             explanation=f"{alarm.node} logged, at or before {alarm.time / 1e9:.3f} s: {alarm.line}",
             details=(f"the line matches {alarm.pattern!r}",),

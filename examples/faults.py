@@ -9,11 +9,11 @@ from pathlib import Path
 
 from client import Client
 
-from hearsay import System, fault, run
+from hearsay import Defaults, System, fault, run
 
 
 class Store(System):
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     def command(self, node):
         return [sys.executable, Path(__file__).with_name("server.py"), node.port(), node.directory]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from client import Client
 
-from hearsay import Anomaly, Inspector, Invalid, Ok, System, Write, run
+from hearsay import Anomaly, Defaults, Inspector, Invalid, Ok, System, Write, run
 
 
 class Logs(Inspector):
@@ -30,7 +30,7 @@ class Logs(Inspector):
 
 class Store(System):
     inspector = "inspector.py:Logs"
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     def command(self, node):
         server = Path(__file__).with_name("server.py")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from client import Client
 
-from hearsay import Node, System, run
+from hearsay import Clients, Node, System, run
 
 SERVER = Path(__file__).with_name("server.py")
 ROUTER = """
@@ -28,7 +28,7 @@ socketserver.ThreadingTCPServer(("127.0.0.1", int(sys.argv[1])), Relay).serve_fo
 
 class Sharded(System):
     roles = {"router": 1, "shard": 1}
-    client_roles = ("router",)
+    clients = Clients(roles=("router",))
 
     def command(self, node: Node) -> list[str]:
         if node.role == "router":

@@ -10,11 +10,11 @@ from pathlib import Path
 from client import Client
 
 import hearsay
-from hearsay import System
+from hearsay import Defaults, System
 
 
 class Store(System):
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     def command(self, node):
         return [sys.executable, Path(__file__).with_name("server.py"), node.port(), node.directory]

@@ -10,7 +10,7 @@ from pathlib import Path
 from client import Client
 
 import hearsay
-from hearsay import Call, Model, Ok, System, Workload, option
+from hearsay import Call, Defaults, Model, Ok, System, Workload, option
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class ShelfClient(Client):
 
 
 class Store(System):
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
     workloads = (Shelves(),)
 
     def command(self, node):

@@ -69,8 +69,17 @@ if TYPE_CHECKING:
     from hearsay.systems.interface.maelstrom import MaelstromNetwork
     from hearsay.systems.interface.node import Node
     from hearsay.systems.interface.programs import find_program
+    from hearsay.systems.interface.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.systems.interface.steps import STEP_WORKLOADS, Step, in_steps
-    from hearsay.systems.interface.system import Client, System
+    from hearsay.systems.interface.system import (
+        Client,
+        Command,
+        Controlled,
+        Reconfigurable,
+        Replicated,
+        Settling,
+        System,
+    )
     from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
@@ -85,11 +94,16 @@ __all__ = [
     "Arrow",
     "BadInput",
     "Call",
+    "Campaign",
     "Choice",
     "Client",
+    "Clients",
+    "Command",
     "Commit",
     "CompareAndSet",
     "Contains",
+    "Controlled",
+    "Defaults",
     "Dequeue",
     "Diagnosis",
     "Enqueue",
@@ -97,6 +111,7 @@ __all__ = [
     "Evidence",
     "Failed",
     "Figure",
+    "Files",
     "GenerateId",
     "HearsayError",
     "History",
@@ -111,6 +126,7 @@ __all__ = [
     "Judgement",
     "ListCommitted",
     "LogEntry",
+    "Logs",
     "MaelstromClient",
     "MaelstromError",
     "MaelstromNetwork",
@@ -126,10 +142,13 @@ __all__ = [
     "Poll",
     "Put",
     "Read",
+    "Reconfigurable",
     "Release",
     "Remove",
+    "Replicated",
     "ReportError",
     "Send",
+    "Settling",
     "Shape",
     "Status",
     "Step",
@@ -176,7 +195,8 @@ _MODULES: Final = {
     "systems.interface.node": "Node",
     "systems.interface.programs": "find_program",
     "systems.interface.steps": "STEP_WORKLOADS Step in_steps",
-    "systems.interface.system": "Client System",
+    "systems.interface.system": "Client Command Controlled Reconfigurable Replicated Settling System",
+    "systems.interface.settings": "Campaign Clients Defaults Files Logs",
     "systems.maelstrom.client": "MaelstromClient MaelstromError",
     "systems.interface.maelstrom": "MaelstromNetwork",
     "workloads.base": "Workload",
@@ -187,7 +207,7 @@ _MODULES: Final = {
 
 
 def __getattr__(name: str) -> Any:
-    if name in {"failpoints", "generators"}:
+    if name == "generators":
         return import_module(f"{__name__}.{name}")
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -11,5 +11,38 @@ OLD_FAULTS: Final[Mapping[str, str]] = {}
 OLD_COMMANDS: Final[Mapping[str, str]] = {}
 """Commands and their options."""
 
-OLD_MEMBERS: Final[Mapping[str, str]] = {}
-"""Members of ``System``."""
+OLD_MEMBERS: Final[Mapping[str, str]] = {
+    **{
+        old: f"write {group.lower()} = {group}({new}=...)"
+        for old, group, new in (
+            ("target_files", "Files", "targets"),
+            ("syncs_directories", "Files", "syncs_directories"),
+            ("tolerates_damage", "Files", "tolerates_damage"),
+            ("log_alarms", "Logs", "alarms"),
+            ("log_events", "Logs", "events"),
+            ("restarts_after", "Logs", "restarts_after"),
+            ("refusals", "Clients", "refusals"),
+            ("smart_clients", "Clients", "smart"),
+            ("client_roles", "Clients", "roles"),
+            ("connect_timeout_s", "Clients", "connect_timeout_s"),
+            ("interleaves_transactions", "Clients", "interleaves_transactions"),
+            ("grace_ms", "Clients", "grace_ms"),
+            ("never_blocks", "Clients", "never_blocks"),
+            ("default_workload", "Defaults", "workload"),
+            ("default_options", "Defaults", "options"),
+            ("default_nodes", "Defaults", "nodes"),
+            ("default_faults", "Defaults", "faults"),
+            ("default_timeout_ms", "Defaults", "timeout_ms"),
+            ("variants", "Campaign", "variants"),
+            ("cluster_sizes", "Campaign", "nodes"),
+            ("tolerates", "Campaign", "tolerates"),
+        )
+    },
+    **dict.fromkeys(("failpoints", "impose", "lift", "damage"), "write a method with @fault"),
+    **{
+        old: f"let unsettled() return Settling({old}=...)"
+        for old in ("disconnected", "waits", "summary")
+    },
+    "flags": "declare the options bug, reads or retries, which these flags set",
+}
+"""Members of ``System``, and what to do instead."""

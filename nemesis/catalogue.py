@@ -47,7 +47,8 @@ class Catalogue:
         means: Returns the name of the means by which a fault is injected.
         unseen: Why a kind of trigger cannot fire in this system, for each that cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
-        tolerates_damage: If false, a kind damages synced data only if it does nothing else.
+        tolerates: Returns whether the system survives a fault that damages synced data.  A kind
+            has other such faults only if it has nothing else.
         allows_void_partitions: True if a single node may be asked to suffer "partition", which
             then does nothing; otherwise that is an error.
     """
@@ -59,7 +60,7 @@ class Catalogue:
     means: Callable[[Fault], str] = lambda _: "the simulator"
     unseen: Mapping[type[Trigger], str] = field(default_factory=lambda: _NOT_SIMULATED)
     log_events: Sequence[str] = ()
-    tolerates_damage: bool = True
+    tolerates: Callable[[Fault], bool] = lambda _: True
     allows_void_partitions: bool = False
 
     def is_void(self, kind: str, nodes: Sequence[NodeId]) -> bool:
@@ -83,7 +84,10 @@ class Catalogue:
 
     def _known(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
         known = variants_of(kind, nodes, self.kinds)
-        return [each for each in known if self.tolerates_damage or not _damages([each])] or known
+        return [each for each in known if not self._ruins([each])] or known
+
+    def _ruins(self, variants: Sequence[Variant]) -> bool:
+        return any(is_damage(it) and not self.tolerates(it) for it in faults_of(variants))
 
     def missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
         """Say which faults a possible ``kind`` lacks, and why: "lose-power: only on request"."""
@@ -110,8 +114,8 @@ class Catalogue:
                 found[self.why_not(kind, nodes)].append(kind)
             elif kind != DAMAGE:
                 found[_ON_REQUEST].append(kind)
-            elif not self.tolerates_damage:  # Otherwise its faults are drawn as those of "disk".
-                found[f"{_ON_REQUEST}, or with System.tolerates_damage"].append(kind)
+            elif self._ruins(suffered[kind]):  # Otherwise its faults are drawn as those of "disk".
+                found[f"{_ON_REQUEST}, or with Files(tolerates_damage=...)"].append(kind)
         return dict(found)
 
     def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Variant]]:
@@ -129,7 +133,7 @@ class Catalogue:
         suffered = self.suffered(nodes)
         damage = suffered.pop(DAMAGE, ())
         kinds = [kind for kind in suffered if all(map(self.is_routine, faults_of(suffered[kind])))]
-        is_missing = self.tolerates_damage and not any(_damages(suffered[kind]) for kind in kinds)
+        is_missing = not self._ruins(damage) and not any(_damages(suffered[kind]) for kind in kinds)
         return (*kinds, DAMAGE) if damage and is_missing else tuple(kinds)
 
     def own(self, name: object) -> Custom | None:

@@ -31,10 +31,6 @@ class Missed(NemesisError):
     """A fault could not be injected into a node, or undone there; the message says why."""
 
 
-class UnsupportedFault(NemesisError):
-    """The system lacks the capability that a fault needs."""
-
-
 class CannotBite(NemesisError):
     """A fault would have no effect, as when it cuts proxies that the nodes' traffic bypasses."""
 

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Custom, Fault, HealAll, RemoveNode, Shun, TransferLeadership
 from hearsay.nemesis.kinds import Variant, steps_of
+from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
-from hearsay.system_under_test.control import Killable
 from hearsay.system_under_test.names import MS, SECOND, Nanos
 
 _NOTABLE: Final = "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
@@ -82,7 +82,7 @@ def _trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
 
 
 def _restarts(fault: Fault) -> bool:
-    return not isinstance(fault, HealAll) and Killable in fault.needs
+    return not isinstance(fault, HealAll) and Capability.KILL in fault.needs
 
 
 def _aimed(fault: Fault) -> Fault:

@@ -1,36 +1,18 @@
-"""Inject faults into a system and undo them, using only interfaces such as ``Killable``."""
+"""Inject faults into the parts of a system, and undo them."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Awaitable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Collection, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar, assert_never
+from typing import TypeVar, assert_never
 
-from hearsay.nemesis.errors import Missed, UnsupportedFault
-from hearsay.nemesis.fault import Fault, HealAll, Kill, LosePower, Shun, kind_of
-from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
+from hearsay.nemesis.fault import Fault, HealAll, Shun, kind_of
+from hearsay.nemesis.faults.base import Hit, LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
-from hearsay.system_under_test.control import (
-    Chained,
-    Corruptible,
-    Crashable,
-    Customized,
-    Evidence,
-    Fillable,
-    Killable,
-    Link,
-    Partitionable,
-    Pausable,
-    Reconfigurable,
-    Skewable,
-    SlowToKill,
-    SlowToStart,
-    Staffed,
-    SystemUnderTest,
-    together,
-)
+from hearsay.system_under_test.control import Evidence, Link, together
 from hearsay.system_under_test.names import NodeId
 
 _Result = TypeVar("_Result")
@@ -61,18 +43,18 @@ class Injected:
 
 async def inject(
     fault: Fault,
-    system: SystemUnderTest,
+    parts: Parts,
     rng: random.Random,
     held: Collection[Injected] = (),
     there: NodeId | None = None,
 ) -> Injected:
-    """Inject ``fault`` into ``system``, and return once it is active.
+    """Inject ``fault``, and return once it is active.
 
     If this raises midway, a part of the fault may be active: ``heal_all`` undoes that.
 
     Args:
         fault: The fault to inject.
-        system: The system to inject it into.
+        parts: Those of the system to inject it into; its catalogue must allow the fault.
         rng: Makes the fault's random choices.
         held: The faults that are already active; see ``hearsay.nemesis.outage``.
         there: The node whose event has fired the fault, if it had a trigger.
@@ -80,35 +62,26 @@ async def inject(
     Raises:
         NobodyToHit: All targets are down already, or hitting them would leave no majority.
         Missed: The fault failed on each of its nodes.
-        UnsupportedFault: The system lacks the capability.
         UnknownNode: The fault names a node that the system does not have.
         ImpossibleShape: The system has too few nodes for the shape.
     """
-    check_supported((fault,), system)
-    capable: Any = system  # The system has the capabilities that were just checked.
-    roles = system.nodes_by_role() if isinstance(system, Staffed) else {}
     # Asking for the leader takes time, which a fault at an event does not have.
-    leader = await system.leader() if there is None or _needs_leader(fault) else None
-    damaged = system.damaged_nodes() if isinstance(system, Corruptible) else None
-    scene = Scene(system.nodes, leader, rng, await _sources(fault, system), roles, there, damaged)
-    starting = system.starting() if isinstance(system, SlowToStart) else ()
-    outage = Outage.of(((other.fault, other.nodes) for other in held), starting)
+    leader = await parts.nodes.leader() if there is None or _needs_leader(fault) else None
+    sources, damaged = await _sources(fault, parts), parts.disks.damaged_nodes()
+    scene = Scene(parts.names, leader, rng, sources, parts.roles, there, damaged)
+    outage = Outage.of(((other.fault, other.nodes) for other in held), parts.nodes.starting())
     links: frozenset[Link] = frozenset()
     match fault:
         case LinkFault():
             hit, links = fault.aim(scene)
-            did = [await fault.do(links, capable)]
+            did = [await fault.do(links, parts)]
             did += [Evidence(outage.lost_majority(hit.nodes, scene))] if fault.silences else []
-        case LosePower():
-            hit = outage.choose(fault, scene)
-            did = [await fault.do_at_once(hit.nodes, capable)]
-        case Kill() if isinstance(system, SlowToKill):
-            hit, did = outage.choose(fault, scene), [Evidence(effect=True)]
-            await system.kill_at_once(hit.nodes)
         case NodeFault():
-            hit, did = await _hit(fault, outage.choose(fault, scene), system)
+            aim = outage.choose(fault, scene)
+            nodes, evidence = await _do(fault, aim.nodes, parts)
+            hit, did = Resolved(tuple(nodes), aim.note), [evidence]
         case HealAll():
-            hit, did = Resolved(()), [Evidence(await heal_all(system))]
+            hit, did = Resolved(()), [Evidence(await heal_all(parts))]
         case _:
             assert_never(fault)
     return Injected(
@@ -126,44 +99,40 @@ def _needs_leader(fault: Fault) -> bool:
     return not is_plain or isinstance(fault, Shun)
 
 
-async def _hit(
-    fault: NodeFault, aim: Resolved, system: SystemUnderTest
-) -> tuple[Resolved, list[Evidence]]:
-    """Inject ``fault`` into each node; return those that it did not miss, and what it did."""
-    hit, did = [], []
-    for node in aim.nodes:
-        try:
-            did.append(await fault.do(node, system))
-        except Missed as miss:
-            did.append(Evidence(f"missed {node}: {miss}", effect=False))
-        else:
-            hit.append(node)
-    if not hit:
-        raise Missed(together(did).words)
-    return Resolved(tuple(hit), aim.note), did
+async def _do(fault: NodeFault, aim: tuple[NodeId, ...], parts: Parts) -> Hit:
+    """Inject ``fault``, and keep the nodes that it silences from being started meanwhile."""
+    missed = set(aim)
+    if fault.silences:
+        parts.nodes.holds.add(fault, *aim)  # Beforehand: a node may die before ``do`` returns.
+    try:
+        nodes, evidence = await fault.do(aim, parts)
+        missed.difference_update(nodes)
+    finally:
+        parts.nodes.holds.lift(fault, *missed)
+    return nodes, evidence
 
 
-async def _sources(fault: Fault, system: SystemUnderTest) -> Mapping[NodeId, NodeId]:
+async def _sources(fault: Fault, parts: Parts) -> Mapping[NodeId, NodeId]:
     """Return each node's sync source if ``fault`` needs that and the system can tell, else {}."""
     aims = (getattr(fault, name) for name in fault.__struct_fields__)
-    if isinstance(system, Chained) and any(isinstance(aim, ChainRole) for aim in aims):
-        return await system.sources()
+    if any(isinstance(aim, ChainRole) for aim in aims):
+        return await parts.nodes.sources()
     return NO_SOURCES
 
 
-async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
+async def undo(injected: Injected, parts: Parts) -> Evidence:
     """Undo what ``inject`` did, and wait for that to finish.
 
     Returns:
         A description ("dropped 812 bytes on 4 links"), and whether the fault took effect.
     """
     fault = injected.fault
-    capable: Any = system
     match fault:
         case LinkFault():
-            did = await fault.undo(injected.links, capable)
+            did = await fault.undo(injected.links, parts)
         case NodeFault():
-            did = await fault.undo(injected.nodes, capable)
+            parts.nodes.holds.lift(fault, *injected.nodes)
+            did = await fault.undo(injected.nodes, parts)
         case HealAll():
             did = Evidence()
         case _:
@@ -175,14 +144,13 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
     return Evidence("; ".join(filter(None, (reason, did.words))), injected.effect)
 
 
-async def heal_all(system: SystemUnderTest) -> str:
+async def heal_all(parts: Parts) -> str:
     """Undo every fault that may be active, on all links and all nodes.
 
     This heals links, clocks and disks, resumes paused nodes, starts dead nodes, undoes the system's
     own faults, and adds removed nodes back to the cluster, in that order.
 
-    The caller need not know which faults are active, and repeating the call is harmless. A step is
-    skipped if the system lacks the capability for it.
+    The caller need not know which faults are active, and repeating the call is harmless.
 
     Returns:
         A description of what was healed on links and which nodes were readmitted, or "".
@@ -191,47 +159,21 @@ async def heal_all(system: SystemUnderTest) -> str:
         ExceptionGroup: Some steps failed.  All steps are tried before this is raised.
     """
     errors: list[Exception] = []
-    said = ""
-    if isinstance(system, Partitionable):
-        said = await _try(system.heal(), errors) or ""
-    for node in system.nodes:
-        if isinstance(system, Skewable):
-            await _try(system.heal_clock(node), errors)
-        if isinstance(system, Fillable):
-            await _try(system.repair_disk(node), errors)
-        if isinstance(system, Crashable):
-            await _try(system.let_live(node), errors)
-    if isinstance(system, Pausable):
-        for node in system.nodes:
-            await _try(system.resume(node), errors)
-    if isinstance(system, Killable):
-        await _try(system.start(*system.nodes), errors)
-    if isinstance(system, Customized):
-        said = "; ".join(filter(None, (said, await _try(system.end_faults(), errors))))
-    if isinstance(system, Reconfigurable):
-        readmitted = await _try(system.readmit(system.nodes), errors) or ""
-        said = "; ".join(filter(None, (said, readmitted)))
+    said = [await _try(parts.links.heal(), errors)]
+    for node in parts.names:
+        await _try(parts.clocks.heal_clock(node), errors)
+        await _try(parts.disks.repair_disk(node), errors)
+        await _try(parts.disks.let_live(node), errors)
+    for node in parts.names:
+        await _try(parts.nodes.resume(node), errors)
+    parts.nodes.holds.clear()
+    await _try(parts.nodes.start(*parts.names), errors)
+    if parts.own is not None:
+        said.append(await _try(parts.own.end_faults(), errors))
+    said.append(await _try(parts.members.readmit(parts.names), errors))
     if errors:
         raise ExceptionGroup("some faults could not be undone", errors)
-    return said
-
-
-def check_supported(faults: Iterable[Fault], system: SystemUnderTest) -> None:
-    """Refuse faults that ``system`` does not support, so that a run does not fail halfway.
-
-    Raises:
-        UnsupportedFault: The message names the first such fault and the capability that is missing.
-    """
-    for fault in faults:
-        for capability in () if isinstance(fault, HealAll) else fault.needs:
-            if not isinstance(system, capability):
-                raise UnsupportedFault(
-                    f"{kind_of(fault)} needs a system that implements {capability.__name__};"
-                    f" {type(system).__name__} does not"
-                )
-        capable: Any = system
-        if isinstance(fault, LinkFault) and (why := fault.why_unsuited(capable)) is not None:
-            raise UnsupportedFault(f"{kind_of(fault)}: {why}")
+    return "; ".join(filter(None, said))
 
 
 async def _try(step: Awaitable[_Result], errors: list[Exception]) -> _Result | None:

@@ -63,6 +63,8 @@ class Outage:
         """
         asked = isinstance(fault.target, Named | All)
         runs = [node for node in scene.nodes if fault.hits_stopped or node not in self.stopped]
+        if fault.removes:  # Otherwise the first of two removals to end would end both.
+            runs = [node for node in runs if node not in self.removed]
         if not runs:
             raise NobodyToHit("every node is already out of action")
         hit = scene.resolve(fault.target, () if asked else runs)

@@ -75,5 +75,3 @@ class FailingSync(Struct, frozen=True, tag_field="condition", tag="failing-sync"
 
 ClockCondition: TypeAlias = Bumped | Skewed | Drifting | Strobing
 DiskCondition: TypeAlias = Full | SlowToSync | ReadOnly | FailingSync
-MachineCondition: TypeAlias = Drifting | DiskCondition
-"""What a node can impose on itself. Its wall clock is always set from outside."""

@@ -5,7 +5,7 @@ import json
 import sys
 from pathlib import Path
 
-from hearsay import Call, CompareAndSet, Node, Ok, Outcome, Read, System, Write
+from hearsay import Call, CompareAndSet, Defaults, Node, Ok, Outcome, Read, System, Write
 
 SERVER = Path(__file__).with_name("server.py")
 
@@ -35,7 +35,7 @@ class Client:
 
 
 class Store(System):
-    default_nodes = 1  # The server does not replicate.
+    defaults = Defaults(nodes=1)  # The server does not replicate.
 
     def command(self, node: Node) -> list[str]:
         return [

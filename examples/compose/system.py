@@ -14,7 +14,7 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
-from hearsay import CompareAndSet, Ok, Read, System, Write
+from hearsay import CompareAndSet, Controlled, Ok, Read, Write
 
 FILE = Path(__file__).with_name("compose.yaml")
 
@@ -38,7 +38,7 @@ def iptables(name, *words):
     compose("exec", "-T", f"{name}-net", "iptables", *words)
 
 
-class Etcd(System):
+class Etcd(Controlled):
     roles = {"member": 3}  # This fixes the number of nodes: n0, n1 and n2.
     workloads = ("register",)
     stale_reads: bool = False

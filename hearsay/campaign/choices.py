@@ -31,18 +31,16 @@ from hearsay.checker.figures import AVAILABILITY
 from hearsay.driver.planning import node_names, plan_faults
 from hearsay.errors import BadInput
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import FlappingPrimary, kind_of
-from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.fault import FlappingPrimary, TearLog, kind_of
 from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.kinds import FAULT_KINDS, faults_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options, settings_in, workload_of
 from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.control import Damageable
 from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.definition import variants_of, with_settings
 from hearsay.systems.file import prepare, with_defaults
-from hearsay.systems.interface.settings import variants_of, with_settings
 from hearsay.systems.interface.steps import STEP_WORKLOADS
 from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.user_workloads import stock_name, workloads_of
@@ -61,10 +59,10 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     options = task.options()
     system, options = prepare(options, schedule := plan_faults(options))
     is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
-    if is_drawn and not system.tolerates_damage:
+    if is_drawn and not system.files.tolerated:
         raise BadInput(
             f"--faults: a campaign damages files only if {type(system).__name__} says that it"
-            " survives that; set tolerates_damage = True in its class"
+            " survives that; set files = Files(tolerates_damage=True) in its class"
         )
     return system, options
 
@@ -147,7 +145,7 @@ class _Survey:
         listed, entry = list(workloads_of(self._system)), SYSTEMS.get(self._options.system)
         if self._options.system == BUILT_IN:
             listed = [*STEP_WORKLOADS, *WORKLOADS]
-        first = self._fixed.get(WORKLOAD) or self._system.default_workload
+        first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:
             return [first]
@@ -158,7 +156,7 @@ class _Survey:
         return [first, *(name for name in listed if name != stock_name(first))]
 
     def _sizes(self) -> list[str]:
-        sizes = (self._options.nodes, *self._system.cluster_sizes)
+        sizes = (self._options.nodes, *self._system.campaign.nodes)
         is_fixed = self._system.roles or overrides(self._system, "address")
         return [] if is_fixed else [str(size) for size in sizes]
 
@@ -261,14 +259,14 @@ def _tolerated(
 def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name, nodes = type(system).__name__, node_names(options)
-    if not system.tolerates(kind):
+    if not system.campaign.tolerates(kind):
         return f"{name} does not claim to survive them"
     if options.reads == "lease" and kind in FAULT_KINDS and FAULT_KINDS[kind].unsafe_for_leases:
         return "leases rely on clocks"
     for fault in faults_of(catalogue.variants(kind, nodes)):
-        damages = is_damage(fault) or (isinstance(fault, NodeFault) and Damageable in fault.needs)
-        if damages and not (system.tolerates_damage or catalogue.is_routine(fault)):
-            return "only with System.tolerates_damage"
+        tears = isinstance(fault, TearLog) and not system.files.tolerated
+        if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
+            return "only with Files(tolerates_damage=...)"
         if is_damage(fault) and len(nodes) < 3:
             return "no majority would keep its data"
         if isinstance(fault, Partition | FlappingPrimary) and not catalogue.is_routine(fault):

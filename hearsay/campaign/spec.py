@@ -28,9 +28,9 @@ from hearsay.runs.resolve import read_options
 from hearsay.runs.toml_file import TomlFile
 from hearsay.seeds import derive
 from hearsay.system_table import BUILT_IN, bugs_of
+from hearsay.systems.definition import with_settings
 from hearsay.systems.file import load_system, with_defaults
 from hearsay.systems.interface.fault import fault_methods
-from hearsay.systems.interface.settings import with_settings
 from hearsay.user_workloads import workloads_of
 
 CANARY: Final = "stale-read"

@@ -15,8 +15,8 @@ from hearsay.mistakes import Raised, in_time
 from hearsay.report.wording import shorten
 from hearsay.runs.resolve import settings_in
 from hearsay.system_table import BUILT_IN
+from hearsay.systems.definition import with_settings
 from hearsay.systems.file import load_system
-from hearsay.systems.interface.settings import with_settings
 
 _ANSWER_MAX_S: Final = 20.0
 _VERSION_CHARACTERS_MAX: Final = 120

@@ -83,7 +83,7 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "faults": complete_faults,
     "bug": complete_bug,
     "system": complete_system,
-    "network": one_of("runs.resolve:NETWORKS"),
+    "network": one_of("systems.definition:NETWORKS"),
     "reads": one_of("runs.resolve:READS"),
     "condition": one_of("judging.check_spec:CONDITIONS"),
     "consistency-model": one_of("checker.consistency_models:IMPLIES"),

@@ -12,8 +12,8 @@ from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
 from hearsay.histories.op import Nanos
 from hearsay.nemesis.errors import NemesisError, NobodyToHit
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.control import SystemUnderTest
 from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
@@ -27,7 +27,7 @@ class NemesisSteps:
 
     Args:
         driver: Receives the result of each step.
-        system: The system under test, into which the faults are injected.
+        parts: Those of the system into which the faults are injected.
         schedule: The faults, by number.
         rng: Chooses the nodes that a fault hits.
         now: Returns the time of the run.
@@ -39,7 +39,7 @@ class NemesisSteps:
         self,
         *,
         driver: Driver,
-        system: SystemUnderTest,
+        parts: Parts,
         schedule: Schedule,
         rng: random.Random,
         now: Callable[[], Nanos],
@@ -47,7 +47,7 @@ class NemesisSteps:
         patience: Patience = nullcontext,
     ) -> None:
         self._driver = driver
-        self._system = system
+        self._parts = parts
         self._schedule = schedule
         self._rng = rng
         self._now = now
@@ -83,7 +83,7 @@ class NemesisSteps:
         there = self._driver.place_of_event(number)
         try:
             async with self._patience():
-                done = await inject(fault, self._system, self._rng, held, there)
+                done = await inject(fault, self._parts, self._rng, held, there)
         except NobodyToHit as left:
             self._obey(self._driver.record_miss(number, f"left out: {left}", self._now()))
         except OutOfControl:
@@ -105,7 +105,7 @@ class NemesisSteps:
             return
         try:
             async with self._patience():
-                did = await undo(self._injected[number], self._system)
+                did = await undo(self._injected[number], self._parts)
         except OutOfControl:
             raise
         except _MISSES as error:
@@ -121,7 +121,7 @@ class NemesisSteps:
     async def _heal(self) -> str:
         try:
             async with self._patience():
-                return await heal_all(self._system)
+                return await heal_all(self._parts)
         except TimeoutError as error:
             return f"healing failed: {_format_error(error)}"
         except ExceptionGroup as group:

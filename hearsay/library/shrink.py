@@ -329,11 +329,11 @@ def _is_possible(
 
     Beyond its guarantee a system may show the same symptom, but for another reason.
     """
-    sizes = (system.default_nodes or OPTIONS["nodes"].default, *system.cluster_sizes)
+    sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
     is_fixed = system.roles or overrides(system, "address")
     if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
         return False
-    if not all(map(system.tolerates, _kinds(candidate) - _kinds(original))):
+    if not all(map(system.campaign.tolerates, _kinds(candidate) - _kinds(original))):
         return False
     try:
         check_fits(candidate.schedule, node_names(options_of(options, candidate)))

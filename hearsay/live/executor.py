@@ -33,10 +33,11 @@ from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.live.run_loop import stalled_ns
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Occurrence
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.base import OperationClient, RunningSystem
+from hearsay.systems.client import OperationClient
 from hearsay.systems.supervisor.supervisor import AFTERMATH_NS
 from hearsay.wall_clock import RunClock, loop_deadline, monotonic_ns
 
@@ -66,7 +67,7 @@ class LiveRun:
         self,
         *,
         driver: Driver,
-        system: RunningSystem,
+        system: LiveSystem,
         schedule: Schedule,
         journal: JournalWriter,
         clock: RunClock,
@@ -83,7 +84,7 @@ class LiveRun:
         self._closing: set[asyncio.Task[None]] = set()
         self._nemesis = NemesisSteps(
             driver=driver,
-            system=system,
+            parts=system.parts,
             schedule=schedule,
             rng=rng,
             now=clock.now,
@@ -111,7 +112,7 @@ class LiveRun:
             EnvironmentFailure: The driver gave up by itself, because a stock generator raised.
         """
         nemesis = self._task(self._take_steps())
-        self._system.on_death = self._node_died
+        self._system.nodes.on_death = self._node_died
         try:
             self._obey(self._driver.start(self._clock.now()))
             phase: Phase | None = None
@@ -124,7 +125,7 @@ class LiveRun:
                 if self._failure is not None:
                     raise self._failure
         finally:
-            self._system.on_death = None
+            self._system.nodes.on_death = None
             nemesis.cancel()
             for client in self._clients.values():
                 client.abandon()
@@ -203,7 +204,7 @@ class LiveRun:
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.put_nowait(effect)
                 case Hurry():
-                    self._system.hurry.set()
+                    self._system.nodes.hurry.set()
                 case WaitUntil(time=time):
                     self._wait_until = time
                 case Finished(problem=problem):
@@ -252,7 +253,7 @@ class LiveRun:
         # Of a transaction, only the steps that change something have no answer.
         steps = len(call.micro) if type(call) is Txn else 1
         if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
-            self._system.acknowledged(NodeId(self._clients[process].asked), sent_ns)
+            self._system.disks.acknowledged(NodeId(self._clients[process].asked), sent_ns)
         self._completions.append((at_ns, process, outcome))
         self._input.set()
 
@@ -275,14 +276,17 @@ class LiveRun:
         match step:
             case Inject() | Undo() | HealCluster():
                 await self._nemesis.take(step)
-                self._system.hurry.clear()
+                self._system.nodes.hurry.clear()
             case ProbeConnectivity():
                 self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
-                settled, detail, who = await self._system.settle(seconds)
-                excuse = "" if settled else self._excuse(*self._system.nodes)
-                self._tell(self._driver.record_settling(settled, detail, now(), who, excuse))
+                state = await self._system.settle(seconds)
+                settled, detail = state.reason is None, state.reason or state.summary
+                excuse = "" if settled else self._excuse(*self._system.names)
+                self._tell(
+                    self._driver.record_settling(settled, detail, now(), state.waits, excuse)
+                )
             case _:
                 assert_never(step)
 

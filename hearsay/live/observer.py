@@ -12,8 +12,8 @@ import msgspec
 
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, Up
 from hearsay.histories.op import Nanos
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import pause
 
 LOOK_INTERVAL_S: Final = 0.005
@@ -25,7 +25,7 @@ LEADER_INTERVAL_S: Final = 0.25
 class Observer:
     """Appends what changes at the nodes of ``system`` to the file ``path``."""
 
-    def __init__(self, system: SystemRunner, path: Path, now: Callable[[], Nanos]) -> None:
+    def __init__(self, system: LiveSystem, path: Path, now: Callable[[], Nanos]) -> None:
         self._system = system
         self._path = path
         self._now = now
@@ -49,7 +49,8 @@ class Observer:
             yield
 
     async def look(self) -> None:
-        running, sizes, now = self._system.running_nodes(), self._system.logs.sizes(), self._now()
+        running = frozenset(filter(self._system.nodes.runs, self._system.names))
+        sizes, now = self._system.logs.sizes(), self._now()
         self._write(
             *(Up(now, node) for node in sorted(running - self._running)),
             *(LogSize(now, n, size) for n, size in sizes.items() if size != self._sizes.get(n, 0)),
@@ -58,7 +59,7 @@ class Observer:
         self._running, self._sizes = running, sizes
 
     async def ask(self) -> None:
-        leader = await self._system.presumed_leader()
+        leader = await self._system.guarded.presumed_leader(self._system.nodes.all)
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import resource
 import signal
 import threading
@@ -21,11 +22,11 @@ from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.observer import Observer
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.live.system import LiveSystem
 from hearsay.loop_errors import LoopErrors
 from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
-from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable, UnsupportedFault
-from hearsay.nemesis.inject import check_supported
+from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
@@ -36,7 +37,6 @@ from hearsay.system_under_test.processes.errors import LiveError, SideEffect
 from hearsay.systems.file import on_network
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.systems.interface.system import System, overrides
-from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
@@ -76,7 +76,7 @@ async def run_live(
 
     Raises:
         BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
-            the system does not support one of the faults.
+            the system sends what proxies cannot carry.
         UserCodeFailed: The user's code is wrong, and there are no answers to judge.
         EnvironmentFailure: A process or port was not available, the system did not settle before
             the run, or a node could not be killed.
@@ -91,8 +91,8 @@ async def run_live(
         chosen,
         schedule,
         first_read=chosen.first_read,
-        grace_ms=system.grace_ms,
-        interleaves_transactions=system.interleaves_transactions,
+        grace_ms=system.clients.grace_ms,
+        interleaves_transactions=system.clients.interleaves_transactions,
     )
     stopper: StopOnViolation | None = None
     _allow_many_connections()
@@ -101,7 +101,6 @@ async def run_live(
         running = _system(options, chosen, schedule, run, system, clock=clock)
         ports.callback(running.release_ports)
         running.polling.next_fault = driver.next_fault
-        check_supported((step.fault for step in schedule.steps), running)
         with (
             JournalWriter(run.journal, opening_of(options, schedule)) as journal,
             LoopErrors() as errors,
@@ -112,7 +111,7 @@ async def run_live(
                 await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
                 await _await_first_settling(options, run, running)
-                driver.extend_limits(Nanos(round(running.patience_s * 1e9)))
+                driver.extend_limits(Nanos(round(running.nodes.patience_s * 1e9)))
                 knows_roles = running.polling.knows_roles() or bool(run.traces())
                 if overrides(system, "leader") and not knows_roles:
                     await stopping.enter_async_context(observer.watching_leader())
@@ -135,8 +134,6 @@ async def run_live(
         running.guarded.check()
     except SideEffect as error:
         return Incomplete(str(error), ExitCode.INCONCLUSIVE)
-    except UnsupportedFault as error:
-        raise BadInput(f"--faults: {error}") from error
     except NeedsHosts as error:
         raise BadInput(f"--system: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
@@ -151,28 +148,26 @@ async def run_live(
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
 
-def _report_to(live: LiveRun, running: SystemRunner, schedule: Schedule) -> None:
+def _report_to(live: LiveRun, running: LiveSystem, schedule: Schedule) -> None:
     """Let ``live`` learn of what happens at the nodes from now on."""
     running.guarded.on_wrong = live.interrupt
-    running.on_note = live.note
+    running.disks.on_note = live.note
     running.on_alarm = live.log_alarmed
     awaited = {type(step.when) for step in schedule.steps if step.when is not None}
     running.events.begin(awaited, live.notice)
 
 
-async def _await_first_settling(
-    options: RunOptions, run: RunDirectory, system: SystemRunner
-) -> None:
+async def _await_first_settling(options: RunOptions, run: RunDirectory, system: LiveSystem) -> None:
     """Wait until ``system`` has settled: a system that never worked cannot be tested.
 
     Raises:
         UserCodeFailed: The user's code is wrong.
         EnvironmentFailure: The system did not settle in time.
     """
-    has_settled, obstacle, _ = await system.settle(FIRST_SETTLING_MAX_S)
+    obstacle = (await system.settle(FIRST_SETTLING_MAX_S)).reason
     await system.polling.catch_up()  # The first fault may aim at the leader.
     system.guarded.check()
-    if not has_settled and options.bug is None:  # A planted bug may well be the reason.
+    if obstacle is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
             f" was tested: {obstacle}; see the logs in {run.nodes}"
@@ -180,6 +175,7 @@ async def _await_first_settling(
 
 
 def _for_run(system: System, options: RunOptions) -> System:
+    system = copy.copy(system)
     with blaming("--system: for_run()", system.for_run):
         made: object = watched(partial(system.for_run, options), "for_run()", QUESTION_MAX_S)
     if not isinstance(made, System):
@@ -195,8 +191,8 @@ def _system(
     system: System,
     *,
     clock: RunClock,
-) -> SystemRunner:
-    running = SystemRunner(
+) -> LiveSystem:
+    running = LiveSystem(
         *(system, options.nodes, run.nodes, derive(options.seed, "system")),
         contact=clients_of(options).clients,
         workload=chosen.name,

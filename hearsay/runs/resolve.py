@@ -30,7 +30,6 @@ from hearsay.workloads.options import Setting
 from hearsay.workloads.peers import meant_by
 
 READS: Final = ("linearizable", "local", "lease")
-NETWORKS: Final = ("proxies", "hosts")
 
 
 def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
@@ -15,59 +16,63 @@ from hearsay.nemesis.fault import (
     Custom,
     Fault,
     FlappingPrimary,
+    FlipBit,
     HealAll,
-    TearLog,
+    RestoreFile,
+    TruncateFile,
+    ZeroBlock,
 )
 from hearsay.nemesis.faults.base import LinkFault
-from hearsay.nemesis.faults.clock import sets_only_wall_clock
-from hearsay.nemesis.faults.damage import is_damage, needs_files
+from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
 from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
+from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
 from hearsay.runs.options import ALL
 from hearsay.system_under_test.conditions import Cut, Lossy, RpcFault
-from hearsay.system_under_test.control import (
-    Corruptible,
-    Crashable,
-    Damageable,
-    DiskFaulty,
-    Fillable,
-    Killable,
-    Pausable,
-    Powered,
-    Reconfigurable,
-    Skewable,
-    Terminable,
-    Transferable,
-)
 from hearsay.system_under_test.names import SECOND
-from hearsay.systems.faults.leased_time import CLOCK_MEANS
+from hearsay.systems.definition import MEMBERS
+from hearsay.systems.faults.leased_time import vdso_obstacle
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.fault import FaultMethod, fault_methods
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.system import System, knows_leader, overrides
 from hearsay.systems.maelstrom.stations import NEED_CONNECTIONS, NO_CONNECTIONS
-from hearsay.systems.means import Means
-from hearsay.systems.supervisor.trial import SUPERVISOR
+from hearsay.systems.supervisor import trial
 
-_ON_REQUEST: Final = frozenset({Skewable, Damageable, Powered, Fillable, DiskFaulty, Crashable})
+_ON_REQUEST: Final = frozenset(
+    {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
+)
 """Hearsay's means for these damage files blindly, or change how a program runs."""
-
-FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
-    "clock": (Skewable,),
-    "disk": (Fillable, DiskFaulty),
-    "power": (Powered,),
-    "crash": (Crashable,),
-}
-"""The capabilities that each group of ``System.failpoints`` gives a system."""
 
 _TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
-_METHODS: Final = Means("the system's methods")
-_SWITCH: Final = Means("a packet switch", lambda _: why_no_hosts())
 
+@dataclass(frozen=True, slots=True)
+class Means:
+    """A way to inject faults.
+
+    Attributes:
+        name: What the list of faults prints after "by", such as "a packet switch".
+        obstacle: Finds out, by trying, why it does not work on this machine, and returns that with
+            the remedy; or ``None``.  It is called only if a fault that is asked for needs it.
+    """
+
+    name: str
+    obstacle: Callable[[], str | None] = lambda: None
+
+
+SUPERVISOR: Final = Means("a supervisor of system calls", trial.obstacle)
+_METHODS: Final = Means("the system's methods")
+
+_DAMAGES: Final[Mapping[type, str]] = {
+    FlipBit: "flip-bit",
+    ZeroBlock: "zero-block",
+    TruncateFile: "truncate",
+    RestoreFile: "restore",
+}
 _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
 
@@ -78,91 +83,82 @@ def catalogue_of(system: System) -> Catalogue:
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
-    lacking, on_request = _lacking(system), _ON_REQUEST - _native(system)
-    table = _means(system)
-    at_calls = "crash" not in system.failpoints
+    lacking, table = _lacking(system), _means(system)
 
     def means(fault: Fault) -> Means:
         return next((table[need] for need in table if need in _needs(fault)), _METHODS)
 
     @cache
-    def trial(chosen: Means) -> str | None:
-        return chosen.obstacle(system)
+    def tried(chosen: Means) -> str | None:
+        return chosen.obstacle()
 
     def obstacle(fault: Fault) -> str | None:
         why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
         if why is None and isinstance(fault, CrashAt):
-            why = fault.why_unknown(at_calls=at_calls)
-        if sets_only_wall_clock(fault) and "clock" in system.failpoints:
-            why = "has failpoints for clocks; use skew, which in a live run sets the wall clock"
-        return f"{type(system).__name__} {why}" if why else trial(means(fault))
+            why = fault.why_unknown(at_calls=True)
+        return f"{type(system).__name__} {why}" if why else tried(means(fault))
 
     def is_routine(fault: Fault) -> bool:
         if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
             # Nodes that run elsewhere seldom talk to each other through the proxies.
             return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
-        is_tolerated = system.tolerates_damage or not is_damage(fault)
-        return is_tolerated and on_request.isdisjoint(_needs(fault))
+        if is_damage(fault) and not tolerates(fault):
+            return False
+        return _ON_REQUEST.isdisjoint(_needs(fault))
+
+    def tolerates(fault: Fault) -> bool:
+        return _DAMAGES.get(type(fault), "wipe") in system.files.tolerated
 
     methods = fault_methods(system)
     own = {name: _kind(name, each) for name, each in methods.items()}
-    if at_calls:
-        own["crash"] = CRASHES_AT_CALLS
+    own["crash"] = CRASHES_AT_CALLS
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **own},
         roles=tuple(system.roles),
         obstacle=obstacle,
         is_routine=is_routine,
         unseen=_unseen(system),
-        log_events=tuple(system.log_events),
+        log_events=tuple(system.logs.events),
         means=lambda fault: means(fault).name,
-        tolerates_damage=system.tolerates_damage,
+        tolerates=tolerates,
         allows_void_partitions=isinstance(system.messages, MaelstromNetwork),
     )
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"
-        if name in _TAKEN or hasattr(System, name.replace("-", "_")):
+        if name in _TAKEN or name.replace("-", "_") in MEMBERS:
             raise BadInput(f"{where}: a stock fault or a member of System has this name; rename it")
         if (refusal := catalogue.refusal(Custom(parse_target(each.target), name))) is not None:
             raise BadInput(f"{where}: {': '.join(refusal)}")
     return catalogue
 
 
-def _means(system: System) -> Mapping[type, Means]:
+def _means(system: System) -> Mapping[object, Means]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
-    signals = Means("signals")
+    signals, switch = Means("signals"), Means("a packet switch", why_no_hosts)
     carrier = Means("a router" if isinstance(system.messages, MaelstromNetwork) else "proxies")
-    table: dict[type, Means] = {
-        Reconfigurable: _METHODS,
-        Skewable: CLOCK_MEANS,
-        Powered: SUPERVISOR,
-        Fillable: SUPERVISOR,
-        DiskFaulty: SUPERVISOR,
-        Crashable: SUPERVISOR,
-        TearLog: _METHODS if overrides(system, "damage") else SUPERVISOR,
-        Damageable: Means("changing files"),
-        LinkFault: _SWITCH if system.network == "hosts" else carrier,
-        Terminable: signals,
-        Pausable: _METHODS if overrides(system, "pause") else signals,
-        Killable: _METHODS if overrides(system, "kill") else signals,
+    return {
+        **({Cut: _METHODS} if overrides(system, "cut") else {}),
+        Capability.MEMBERSHIP: _METHODS,
+        Capability.CLOCK: Means("a patch in the vDSO", vdso_obstacle),
+        **dict.fromkeys((Capability.POWER, Capability.DISK, Capability.CRASH), SUPERVISOR),
+        Capability.DAMAGE: Means("changing files"),
+        LinkFault: switch if system.network == "hosts" else carrier,
+        Capability.TERMINATE: signals,
+        Capability.PAUSE: _METHODS if overrides(system, "pause") else signals,
+        Capability.KILL: _METHODS if overrides(system, "kill") else signals,
     }
-    if overrides(system, "cut"):
-        table = {Cut: _METHODS, **table}
-    return table | dict.fromkeys(_native(system), _METHODS)
 
 
-def _lacking(system: System) -> Mapping[type, str]:
+def _lacking(system: System) -> Mapping[object, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
-    lacking: dict[type, str] = {}
-    methods: dict[type, tuple[str, ...]] = {
-        Reconfigurable: ("add_node", "remove_node"),
-        Transferable: ("transfer_leadership",),
+    lacking: dict[object, str] = {}
+    methods: dict[Capability, tuple[str, ...]] = {
+        Capability.MEMBERSHIP: ("add_node", "remove_node"),
+        Capability.TRANSFER: ("transfer_leadership",),
     }
     if not overrides(system, "command"):
-        lacking |= dict.fromkeys((Terminable, *_ON_REQUEST), "runs outside Hearsay")
-        methods |= {Killable: ("kill", "start"), Pausable: ("pause", "resume")}
-    if overrides(system, "damage"):
-        lacking[Corruptible] = "has its own damage(), which only tears, flips a bit or wipes"
+        lacking |= dict.fromkeys((Capability.TERMINATE, *_ON_REQUEST), "runs outside Hearsay")
+        methods |= {Capability.KILL: ("kill", "start"), Capability.PAUSE: ("pause", "resume")}
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
@@ -174,8 +170,7 @@ def _lacking(system: System) -> Mapping[type, str]:
         lacking[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
     if system.network != "hosts" and system.messages is None:
         lacking[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
-    native = _native(system)
-    return {need: why for need, why in lacking.items() if need not in native}
+    return lacking
 
 
 def _unseen(system: System) -> Mapping[type[Trigger], str]:
@@ -192,19 +187,12 @@ def _unseen(system: System) -> Mapping[type[Trigger], str]:
     return unseen
 
 
-def _native(system: System) -> frozenset[type]:
-    """Return the capabilities for which ``system`` has means of its own."""
-    groups = (needs for group, needs in FAILPOINTS.items() if group in system.failpoints)
-    return frozenset[type]().union(*groups, [Damageable] if overrides(system, "damage") else [])
-
-
-def _needs(fault: Fault) -> tuple[type, ...]:
+def _needs(fault: Fault) -> tuple[object, ...]:
     """Return the capabilities that ``fault`` needs, its classes, and that of its condition."""
     if isinstance(fault, HealAll):
         return ()
     condition = [type(fault.condition)] if isinstance(fault, Imposed) else []
-    files = [Corruptible] if needs_files(fault) else []
-    return (*files, *fault.needs, *type(fault).__mro__, *condition)
+    return (*fault.needs, *type(fault).__mro__, *condition)
 
 
 def _kind(name: str, method: FaultMethod) -> FaultKind:

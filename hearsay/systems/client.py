@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import getattr_static
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Protocol, TypeAlias
 
 from hearsay.histories.call import (
     Call,
@@ -22,10 +22,8 @@ from hearsay.histories.call import (
 from hearsay.histories.values import freeze_outcome
 from hearsay.mistakes import Raised, defined_at
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.base import Done, OperationClient
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.refusals import is_refusal
 from hearsay.systems.interface.system import Client
 from hearsay.systems.keys import with_prefix
 from hearsay.systems.oddities import PLAIN, Oddity, SentOddities, oddities_in
@@ -35,6 +33,38 @@ from hearsay.workloads.shapes import Answers, describe_shape, has_shape
 
 CLOSE_MAX_S: Final = 2.0
 
+Done = Callable[[Outcome, int], None]
+"""A callback for the end of a call: its outcome, and the ``monotonic_ns`` taken beside the call."""
+
+
+class OperationClient(Protocol):
+    """A client of the system under test: it makes the calls of one process, one at a time."""
+
+    @property
+    def asked(self) -> str:
+        """Return the last node contacted for the latest call; "" before the first call."""
+
+    def send(self, call: Call, done: Done) -> None:
+        """Send ``call`` to the system; ``done`` is called later, unless it is abandoned.
+
+        Whatever goes wrong in the system or in a user's code is an outcome.  An exception is
+        Hearsay's own trouble: it goes to the event loop's handler, and ends the run.
+        """
+
+    def abandon(self) -> None:
+        """Give up the call in flight, if there is one."""
+
+    async def call(self, call: Call) -> Outcome:
+        """Send ``call`` and wait for its outcome; if this is cancelled, abandon it."""
+        ended: asyncio.Queue[Outcome] = asyncio.Queue()
+        self.send(call, lambda outcome, _: ended.put_nowait(outcome))
+        try:
+            return await ended.get()
+        finally:
+            self.abandon()
+
+    async def close(self) -> None: ...
+
 
 class GuardedClient(OperationClient):
     """Wraps a user's client for one node, and connects it at the first call.
@@ -43,8 +73,9 @@ class GuardedClient(OperationClient):
     the call is abandoned meanwhile, connecting goes on, and the next call waits for it.
     """
 
-    def __init__(self, system: GuardedSystem, node: Node) -> None:
+    def __init__(self, system: GuardedSystem, node: Node, nodes: Sequence[Node]) -> None:
         self._system = system
+        self._nodes = nodes
         self._node = node
         self._thread = UserThread()
         self._client: Client | None = None
@@ -126,7 +157,7 @@ class GuardedClient(OperationClient):
         outcome = answer if isinstance(answer, Raised) else self._outcome(call, answer)
         if not isinstance(outcome, Raised):
             self._tell(done, outcome, at_ns)
-        elif outcome.__cause__ and is_refusal(outcome.__cause__, self._system.system.refusals):
+        elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
             self._in_flight = in_background(self._refused(done, Failed(outcome.said)))
         elif outcome.is_mistake:
             self._tell(done, Indeterminate(str(outcome)), at_ns, str(outcome))
@@ -161,10 +192,10 @@ class GuardedClient(OperationClient):
 
     async def _connect(self) -> Failed | Raised | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
-        seconds = self._system.system.connect_timeout_s
+        seconds = self._system.system.clients.connect_timeout_s
         try:
             async with asyncio.timeout(seconds):
-                self._client = await self._system.connect(self._node, self._thread)
+                self._client = await self._system.connect(self._node, self._nodes, self._thread)
         except TimeoutError:
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
@@ -190,7 +221,7 @@ class RoutedClient(OperationClient):
         self,
         system: GuardedSystem,
         nodes: Mapping[str, Node],
-        serving: Container[str],
+        serves: Callable[[str], bool],
         choose: Callable[[], str],
         unfinished: list[Connections],
     ) -> None:
@@ -199,7 +230,7 @@ class RoutedClient(OperationClient):
         Args:
             system: The system whose clients these are.
             nodes: All nodes by their names, with the ports where clients reach them.
-            serving: The names of the running nodes; the caller keeps this up to date.
+            serves: Returns whether clients may connect to a node now.
             choose: A callback that returns the name of the node for the next call.
             unfinished: A list that this process shares with its successors.  If a call times out
                 while connecting, its process is retired, but has sent nothing.  So it leaves its
@@ -209,7 +240,7 @@ class RoutedClient(OperationClient):
         self._chosen = ""
         self._system = system
         self._nodes = nodes
-        self._serving = serving
+        self._serves = serves
         self._choose = choose
         self._clients: Connections = {}
 
@@ -229,8 +260,9 @@ class RoutedClient(OperationClient):
             self._clients = self._unfinished.pop(0)
         self._chosen = name = self._choose()
         if (client := self._clients.get(name)) is None:
-            client = self._clients[name] = GuardedClient(self._system, self._nodes[name])
-        if name not in self._serving and not client.connected:
+            client = GuardedClient(self._system, self._nodes[name], tuple(self._nodes.values()))
+            self._clients[name] = client
+        if not self._serves(name) and not client.connected:
             done(Failed(f"no connection: {name} is down"), monotonic_ns())
         else:
             client.send(call, done)

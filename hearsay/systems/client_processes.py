@@ -13,7 +13,7 @@ import pickle
 import signal
 import socket
 import warnings
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NoReturn
@@ -21,12 +21,11 @@ from typing import Any, Final, NoReturn
 from hearsay.errors import EnvironmentFailure
 from hearsay.histories.call import Call, Ok, Outcome
 from hearsay.loop_errors import trouble_in
-from hearsay.system_under_test.processes.background import in_background
+from hearsay.system_under_test.processes.background import all_of, in_background
 from hearsay.system_under_test.processes.child import describe
 from hearsay.system_under_test.processes.own import die_with_parent
-from hearsay.systems.base import Done, OperationClient, all_of
 from hearsay.systems.channel import Channel
-from hearsay.systems.client import Connections, RoutedClient
+from hearsay.systems.client import Connections, Done, OperationClient, RoutedClient
 from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import follow_tasks
 from hearsay.systems.hosts.isolation import drop_connections, flush_output, portable
@@ -66,14 +65,14 @@ class ClientProcesses:
         process: int,
         contact: int,
         nodes: Mapping[str, Node],
-        serving: Container[str],
+        serves: Callable[[str], bool],
         choose: Callable[[], str],
     ) -> OperationClient:
         """Return the client of ``process``; the arguments are as for ``RoutedClient``."""
         # The successor of a process must find the connections that it leaves unfinished.
         child = self._children[process % self._concurrency % self._count]
         child.channel.tell(_Server.open, process, contact, nodes)
-        child.clients[process] = client = _RemoteClient(child, process, serving, choose)
+        child.clients[process] = client = _RemoteClient(child, process, serves, choose)
         return client
 
     async def close(self) -> None:
@@ -85,11 +84,11 @@ class _RemoteClient(OperationClient):
     """Stands for a ``RoutedClient`` in another process."""
 
     def __init__(
-        self, child: _Child, process: int, serving: Container[str], choose: Callable[[], str]
+        self, child: _Child, process: int, serves: Callable[[str], bool], choose: Callable[[], str]
     ) -> None:
         self._child = child
         self._process = process
-        self._serving = serving
+        self._serves = serves
         self._choose = choose
         self._asked = ""
         self._sent = 0
@@ -104,7 +103,7 @@ class _RemoteClient(OperationClient):
         self._sent += 1
         self._done = done
         self._child.channel.tell(
-            _Server.send, self._process, self._sent, call, node, node in self._serving
+            _Server.send, self._process, self._sent, call, node, self._serves(node)
         )
 
     def end(self, number: int, asked: str, outcome: Outcome, at_ns: int) -> None:
@@ -174,7 +173,7 @@ class _Child:
         self._kill()
         self._system.blame(
             f"a process of your clients stood still for {SILENCE_MAX_S:g} s; perhaps a C extension"
-            " keeps the GIL, or a method blocks in spite of never_blocks"
+            " keeps the GIL, or a method blocks in spite of Clients.never_blocks"
         )
 
     def _has_ended(self) -> bool:
@@ -275,7 +274,7 @@ class _Server:
     def open(self, process: int, contact: int, nodes: Mapping[str, Node]) -> None:
         unfinished = self._unfinished.setdefault(contact, [])
         self._clients[process] = RoutedClient(
-            self._system, nodes, self._serving, lambda: self._chosen, unfinished
+            self._system, nodes, self._serving.__contains__, lambda: self._chosen, unfinished
         )
 
     def send(self, process: int, number: int, call: Call, node: str, serves: bool) -> None:

@@ -19,8 +19,8 @@ from hearsay.nemesis.trigger import (
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.faults.named_files import OUTPUT
 from hearsay.systems.file_changes import FileChanges
+from hearsay.systems.interface.node import OUTPUT
 from hearsay.systems.logs import LogFollower, LoggedLine
 from hearsay.wall_clock import pause
 

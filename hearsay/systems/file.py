@@ -9,14 +9,12 @@ from __future__ import annotations
 import copy
 import importlib
 import importlib.util
-import re
 import shlex
 import sys
 from collections.abc import Collection, Mapping
 from importlib import metadata
-from itertools import chain
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -27,24 +25,24 @@ from hearsay.judging.inspector import inspector_class
 from hearsay.loading import load, names_code
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.globs import is_glob
 from hearsay.nemesis.schedule import Schedule
 from hearsay.operating_system import require_linux
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import NETWORKS, read_options, refuse_message_limit, settings_in
+from hearsay.runs.resolve import read_options, refuse_message_limit, settings_in
 from hearsay.system_table import SYSTEMS
-from hearsay.systems.abilities import FAILPOINTS, catalogue_of
+from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.definition import (
+    NETWORKS,
+    nodes_by_role,
+    options_of,
+    require_complete,
+    with_settings,
+)
 from hearsay.systems.hosts.network import why_no_hosts
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
-from hearsay.systems.interface.settings import variants_of, with_settings
 from hearsay.systems.interface.system import System, overrides
-from hearsay.systems.roles import count_nodes, nodes_by_role
 from hearsay.user_workloads import place_in, stock_name, workloads_of
 from hearsay.workloads.base import Workload
-
-_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
-"""Methods of which one undoes the other."""
-_METHODS: Final = ("command", "address", "start", *chain(*_PAIRS))
 
 
 def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions]:
@@ -60,7 +58,7 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     """
     require_linux()
     system = _system_for(options)
-    count_nodes(system, options.nodes)
+    _count_nodes(system, options.nodes)
     if system.network == "hosts":
         if (obstacle := why_no_hosts()) is not None:
             raise EnvironmentFailure(f"--network hosts: {obstacle}")
@@ -93,17 +91,17 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     name = chosen.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
     system = with_settings(load_system(name), settings_in(chosen))
-    _require_complete(system)
+    require_complete(system)
     wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
     workload = _workload_for(system, wanted)
     if isinstance(workload, Workload):
         where = SYSTEMS[name].module if name in SYSTEMS else name
         workload = place_in(where, workload)
-    elif isinstance(workload, str) and (own := system.default_options.get(stock_name(workload))):
+    elif isinstance(workload, str) and (own := system.defaults.options.get(stock_name(workload))):
         texts = chosen.pop("options", None) or chosen.get("option")
         given = read_options({"workload": workload, "option": texts})
         chosen["option"] = {**own, **given.get("workload_options", {})}
-    nodes = count_nodes(system, chosen.get("nodes"))
+    nodes = _count_nodes(system, chosen.get("nodes"))
     if isinstance(chosen.get("concurrency"), str):  # It may be a multiple of the nodes.
         nodes = nodes or OPTIONS["nodes"].default
     return {"workload": workload, **_defaults_of(system, nodes), **chosen, "nodes": nodes}
@@ -124,8 +122,8 @@ def own_defaults(options: RunOptions) -> Collection[str]:
 def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
     """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
     defaults: dict[str, Any] = {
-        "faults": system.default_faults,
-        "timeout": system.default_timeout_ms,
+        "faults": system.defaults.faults,
+        "timeout": system.defaults.timeout_ms,
     }
     if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
         defaults["concurrency"] = nodes  # Each node gets a client.
@@ -137,7 +135,7 @@ def _workload_for(system: System, wanted: object) -> object:
 
     The list does not restrict workloads that the user brings along: the system cannot know them.
     """
-    listed, wanted = workloads_of(system), wanted or system.default_workload
+    listed, wanted = workloads_of(system), wanted or system.defaults.workload
     if wanted is None:
         return next(iter(listed.values()), OPTIONS["workload"].default)
     if not listed or not isinstance(wanted, str) or names_code(wanted):
@@ -166,17 +164,19 @@ def load_system(where: str) -> System:
 def _system_for(options: RunOptions) -> System:
     """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
     system = with_settings(load_system(options.system), options.settings)
-    _require_complete(system)
+    require_complete(system)
     special = {
-        "--bug": options.bug is not None,
-        "--reads": options.reads != OPTIONS["reads"].default,
-        "--option retries": "retries" in options.workload_options,
+        "--bug": options.bug,
+        "--reads": None if options.reads == OPTIONS["reads"].default else options.reads,
+        "--option retries": options.workload_options.get("retries"),
     }
-    for flag, is_given in special.items():
-        if is_given and flag not in system.flags:
+    for flag, value in special.items():
+        name = flag.split()[-1].lstrip("-")
+        if value is not None and name not in options_of(system):
             raise BadInput(
                 f"{flag}: works only with the built-in cluster, not with {options.system}"
             )
+        system = system if value is None else with_settings(system, {name: str(value)})
     system = on_network(system, options.network)
     if system.network == "hosts" and overrides(system, "address"):
         raise BadInput(
@@ -248,76 +248,16 @@ def _install_command(extra: str) -> str:
     return shlex.join([sys.executable, "-m", "pip", "install", *packages])
 
 
-def _require_complete(system: System) -> None:
-    """Raise ``BadInput`` if the class of ``system`` lacks a method, or an attribute is wrong."""
-    name = type(system).__name__
-    written = {method for method in _METHODS if overrides(system, method)}
-    if len(written & {"command", "address"}) != 1:
-        raise BadInput(
-            f"--system: {name} needs exactly one of these methods: command() if Hearsay starts"
-            " the nodes, or address() if they run elsewhere"
-        )
-    if {"command", "start"} <= written:
-        raise BadInput(
-            f"--system: {name} has command() and start(); only one of them can start nodes"
-        )
-    for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
-        if method in written and other not in written:
-            raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
-    tuples = ("ports", "files", "log_alarms", "refusals", "failpoints", "client_roles", "flags")
-    for attribute in (*tuples, "log_events", "restarts_after", "target_files", "cluster_sizes"):
-        value = getattr(system, attribute)
-        if isinstance(value, str) or not isinstance(value, Collection):
-            raise BadInput(
-                f"--system: {name}.{attribute} is {value!r}, not a tuple; a tuple of one element"
-                ' needs a comma: ("one",)'
-            )
-    for group in system.failpoints:
-        if group not in FAILPOINTS:
-            raise BadInput(f"--system: {name}.failpoints: {not_one_of(group, FAILPOINTS)}")
-        if not all(overrides(system, method) for method in ("command", "impose", "lift")):
-            raise BadInput(
-                f"--system: {name} has failpoints, so it needs command(), impose() and lift()"
-            )
-    if isinstance(system.messages, MaelstromNetwork):
-        if "command" not in written:
-            raise BadInput(f"--system: {name} has a MaelstromNetwork, so it needs command()")
-    elif system.messages not in (None, "lines", "grpc") and not hasattr(system.messages, "carries"):
-        raise BadInput(
-            f'--system: {name}.messages is {system.messages!r}, not "lines", "grpc" or a parser'
-        )
-    nodes_by_role(system)
-    variants_of(system)
-    if not all(type(size) is int and size > 0 for size in system.cluster_sizes):
-        raise BadInput(
-            f"--system: {name}.cluster_sizes is {system.cluster_sizes!r}, not a tuple of numbers"
-            " of nodes"
-        )
-    for limit in ("connect_timeout_s", "start_timeout_s"):
-        seconds = getattr(system, limit)
-        if not isinstance(seconds, int | float) or not seconds > 0:
-            raise BadInput(f"--system: {name}.{limit} is {seconds!r}, not a positive number")
-    if not system.ports:
-        raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
-    if isinstance(system.ports, Mapping) and not all(map(_is_port, system.ports.values())):
-        raise BadInput(f"--system: {name}.ports is {system.ports!r}; ports go from 1 to 65535")
-    if system.network not in NETWORKS:
-        raise BadInput(f"--system: {name}.network: {not_one_of(str(system.network), NETWORKS)}")
-    for attribute in ("files", "target_files"):
-        globs = getattr(system, attribute)
-        if not all(isinstance(glob, str) and is_glob(glob) for glob in globs):
-            raise BadInput(
-                f"--system: {name}.{attribute} is {globs!r}, not a tuple of globs such as"
-                ' "data/*.log", relative to the node\'s directory'
-            )
-    for attribute in ("log_alarms", "log_events", "restarts_after"):
-        for pattern in getattr(system, attribute):
-            try:
-                re.compile(pattern)
-            except (re.error, TypeError) as error:
-                problem = f"{pattern!r} is not a regular expression: {error}"
-                raise BadInput(f"--system: {name}.{attribute}: {problem}") from error
+def _count_nodes(system: System, wanted: int | None) -> int | None:
+    """Return the number of nodes for a run that asks for ``wanted``; ``None`` is the default.
 
-
-def _is_port(number: object) -> bool:
-    return isinstance(number, int) and 0 < number < 1 << 16
+    Raises:
+        BadInput: The roles of ``system`` are wrong, or add up to another number.
+    """
+    total = sum(map(len, nodes_by_role(system).values()))
+    if total and wanted not in (None, total):
+        raise BadInput(
+            f"--nodes: {type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
+            f" {total} nodes and not {wanted}; leave --nodes out"
+        )
+    return total or wanted or system.defaults.nodes

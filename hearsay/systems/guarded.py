@@ -11,27 +11,25 @@ import inspect
 import shlex
 import socket
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
 
 from hearsay.histories.call import Ok, Outcome
-from hearsay.histories.cluster.event import Wait
 from hearsay.mistakes import Raised, UserCodeFailed, defined_at, mistake_in
-from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.failpoints import Failpoint
+from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.systems.first_calls import FirstCalls
 from hearsay.systems.hosts.host import Host, on
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import Client, Damage, System
+from hearsay.systems.interface.system import Client, Command, Settling, System, overrides
 from hearsay.systems.oddities import SentOddities
 from hearsay.systems.user_code import Job, UserLoop, UserThread, run_here, start_here
 from hearsay.workloads.shapes import Answers
-
-Answer = TypeVar("Answer")
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""
@@ -40,7 +38,7 @@ SETUP_MAX_S: Final = 60.0
 """The time limit of ``System.setup``, ``teardown`` and ``start``."""
 
 ORDER_MAX_S: Final = 20.0
-"""The time limit of ``System.kill``, ``pause`` and ``resume``; less than a nemesis step's."""
+"""The time limit of ``Controlled.kill``, ``pause`` and ``resume``; less than a nemesis step's."""
 
 QUESTION_MAX_S: Final = 5.0
 """The time limit of ``System.ready``, ``leader`` and ``unsettled``."""
@@ -101,27 +99,37 @@ class GuardedSystem:
 
     # --- methods of the system -------------------------------------------------
 
-    async def command(self, node: Node) -> list[str]:
-        """Return the program that runs ``node``, and its arguments.
+    def method(self, name: str) -> Callable[..., Any]:
+        """Return a method of one of the optional base classes; the system must inherit it."""
+        return cast("Callable[..., Any]", getattr(self.system, name))
+
+    async def command(self, node: Node, nodes: Sequence[Node]) -> Command:
+        """Return the program that runs ``node``; its words and variables are all strings.
 
         Raises:
             UserCodeFailed: ``System.command`` raised, took too long, or did not return a list.
         """
-        words = await self._must(self.system.command, node, seconds=COMMAND_MAX_S)
+        method = self.system.command
+        given = await self._must(method, *about(method, node, nodes), seconds=COMMAND_MAX_S)
+        words: Any
+        env: Any
+        words, env = (given.words, given.env) if isinstance(given, Command) else (given, {})
         if isinstance(words, str) or not isinstance(words, Sequence) or not words:
             raise UserCodeFailed(f"--system: command() returned {words!r}, not a list of strings")
+        if not isinstance(env, Mapping):
+            raise UserCodeFailed(f"--system: command() returned env={env!r}, not a dict")
         if all(isinstance(word, list | tuple) and word for word in words):
             first, *others = (shlex.join(map(str, program)) for program in words)
-            return ["sh", "-c", " & ".join((*others, f"exec {first}"))]
-        return [str(word) for word in words]
+            words = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
+        return Command([str(word) for word in words], {str(k): str(v) for k, v in env.items()})
 
     async def address(self, node: Node) -> tuple[str, int]:
         """Return the IPv4 address and port at which ``node`` is already running.
 
         Raises:
-            UserCodeFailed: ``System.address`` raised, took too long, or gave no valid "host:port".
+            UserCodeFailed: ``Controlled.address`` raised, took too long, or gave no valid "host:port".
         """
-        address = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
+        address = await self._must(self.method("address"), node, seconds=QUESTION_MAX_S)
         host, colon, port = str(address).rpartition(":")
         if not (colon and host and port.isdecimal()):
             raise UserCodeFailed(f"--system: address() returned {address!r}, not 'host:port'")
@@ -147,36 +155,36 @@ class GuardedSystem:
         except UserCodeFailed as error:
             self.blame(str(error).removeprefix("--system: "))
 
-    async def order(self, method: Callable[..., object], *nodes: Node) -> None:
+    async def order(self, name: str, *nodes: Node) -> None:
         """Call the user's ``kill``, ``pause``, ``resume``, ``cut`` or ``heal``.
 
         Raises:
             UserCodeFailed: The method raised or took too long, so the node's state is unknown.
         """
-        await self._must(method, *nodes, seconds=ORDER_MAX_S)
+        await self._must(self.method(name), *nodes, seconds=ORDER_MAX_S)
 
     async def start(self, node: Node) -> None:
-        """Start ``node`` again with the user's ``System.start``.
+        """Start ``node`` again with the user's ``Controlled.start``.
 
         Raises:
             ProcessFailed: The node did not come back.
             UserCodeFailed: The method has a bug.
         """
         try:
-            await self._within(SETUP_MAX_S, self.system.start, node)
+            await self._within(SETUP_MAX_S, self.method("start"), node)
         except Raised as error:
             if error.is_mistake:
                 raise UserCodeFailed(f"--system: start(): {error}") from error
             raise ProcessFailed(f"{node.name}: start(): {error}") from error
 
-    async def connect(self, node: Node, thread: UserThread) -> Client:
+    async def connect(self, node: Node, nodes: Sequence[Node], thread: UserThread) -> Client:
         """Connect a new client with the user's code, in ``thread`` unless that code is async.
 
         Raises:
             Raised: ``System.connect`` raised, or returned something that is not a client.
         """
         method: Callable[..., Any] = self.system.connect
-        client = await self.run_client(method, node, thread=thread)
+        client = await self.run_client(method, *about(method, node, nodes), thread=thread)
         if not (
             callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))
         ):
@@ -199,67 +207,51 @@ class GuardedSystem:
     async def leader(self, nodes: Sequence[Node]) -> str | None:
         """Return the name of the node that leads; ``None`` if there is none or nobody can tell."""
         try:
-            answer = await self._answer(self.system.leader, nodes)
+            answer = await self._answer(self.method("leader"), nodes)
         except (UserCodeFailed, _NotReached):
             return None
         if isinstance(answer, Node):
             return answer.name
-        return self._text_or_none("leader", answer)
+        if answer is None or isinstance(answer, str):
+            return answer
+        self.blame(f"leader() returned {answer!r}, neither a string nor None")
+        return None
 
     async def presumed_leader(self, nodes: Sequence[Node]) -> str:
         """Return the leader's name, or "".  This is only for display, so no error is a mistake."""
         try:
             async with asyncio.timeout(QUESTION_MAX_S):
-                answer = await self.run(self.system.leader, nodes)
+                answer = await self.run(self.method("leader"), nodes)
         except (TimeoutError, Raised):
             return ""
         name = answer.name if isinstance(answer, Node) else answer
         return next((node.name for node in nodes if node.name == name), "")
 
-    async def reason(self, question: Callable[..., object], *about: object) -> str | None:
-        """Return the answer of ``unsettled``, ``disconnected`` or ``indispensable``: why not yet.
+    async def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        """Return what keeps the system from being at rest.
 
         Raises:
             UserCodeFailed: The method timed out, has a bug, or returned a wrong type.
         """
-        try:
-            answer = await self._answer(question, *about)
-        except _NotReached as error:
-            return str(error)
-        reason = self._text_or_none(question.__name__, answer)
-        if reason is None and answer is not None:
-            raise UserCodeFailed(f"{question.__name__}() returned {answer!r}, not a string or None")
-        return reason
+        answer = await self._checked(self.system.unsettled, str | Settling | None, nodes)
+        if isinstance(answer, Settling):
+            return answer
+        return Settling(reason=answer, disconnected=answer)
 
-    async def sources(self, nodes: Sequence[Node]) -> Mapping[str, str]:
-        return await self._detail(self.system.sources, nodes, dict[str, str]) or {}
+    async def indispensable(self, node: Node, nodes: Sequence[Node]) -> str | None:
+        """Return why ``node`` must keep its data now.  It raises as ``unsettled`` does."""
+        if not overrides(self.system, "indispensable"):
+            return None
+        why: str | None = await self._checked(self.method("indispensable"), str | None, node, nodes)
+        return why
 
-    async def waits(self, nodes: Sequence[Node]) -> tuple[Wait, ...]:
-        return await self._detail(self.system.waits, nodes, tuple[Wait, ...]) or ()
-
-    async def summary(self, nodes: Sequence[Node]) -> str:
-        return await self._detail(self.system.summary, nodes, str) or ""
-
-    async def failpoint(
-        self, method: Callable[..., object], node: Node, failpoint: Failpoint, seconds: float | None
-    ) -> Evidence:
-        """Call ``System.impose`` or ``lift``, with a time limit unless ``seconds`` is ``None``.
-
-        Raises:
-            ProcessFailed: The node did not answer.
-            UserCodeFailed: The method has a bug.
-        """
-        try:
-            return _evidence(method, await self._within(seconds, method, node, failpoint))
-        except Raised as error:
-            if error.is_mistake:
-                raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
-            raise ProcessFailed(f"{node.name}: {method.__name__}(): {error}") from error
-
-    async def damage(self, node: Node, how: Damage) -> Evidence:
-        """Damage the files of ``node``; raise ``UserCodeFailed`` if ``System.damage`` fails."""
-        did = await self._must(self.system.damage, node, how, seconds=ORDER_MAX_S)
-        return Evidence(effect=True) if did is None else _evidence(self.system.damage, did)
+    async def sources(self, nodes: Sequence[Node]) -> dict[NodeId, NodeId]:
+        """Return from whom each node replicates, as far as the system can tell."""
+        if overrides(self.system, "sources"):
+            with suppress(UserCodeFailed):
+                found = await self._checked(self.method("sources"), dict[str, str], nodes)
+                return found if isinstance(found, dict) else {}
+        return {}
 
     # --- running the user's code -----------------------------------------------
 
@@ -283,7 +275,7 @@ class GuardedSystem:
 
     def starter(self, function: Callable[..., Any], thread: UserThread) -> Callable[[Job], None]:
         """Return what starts the calls of a client; a plain ``function`` runs in ``thread``."""
-        if self.system.never_blocks:
+        if self.system.clients.never_blocks:
             return start_here
         assert self._loop is not None, "open comes first"
         if inspect.iscoroutinefunction(function):
@@ -298,7 +290,7 @@ class GuardedSystem:
         host: Host | None,
         thread: UserThread | None,
     ) -> Any:
-        if self.system.never_blocks:
+        if self.system.clients.never_blocks:
             with on(host):
                 return await run_here(function, *arguments)
         ended: asyncio.Queue[object] = asyncio.Queue()
@@ -341,9 +333,7 @@ class GuardedSystem:
         self._is_fault_wrong = True
         self.blame(problem)
 
-    async def _within(
-        self, seconds: float | None, function: Callable[..., Any], *given: object
-    ) -> Any:
+    async def _within(self, seconds: float, function: Callable[..., Any], *given: object) -> Any:
         """Run a function of the user's; raise ``Raised`` if it does not return in time."""
         try:
             async with asyncio.timeout(seconds):
@@ -359,8 +349,8 @@ class GuardedSystem:
         except Raised as error:
             raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
 
-    async def _answer(self, question: Callable[..., Any], *about: object) -> Any:
-        """Return ``question(*about)``, a call of a user's method, within ``QUESTION_MAX_S``.
+    async def _answer(self, question: Callable[..., Any], *given: object) -> Any:
+        """Return ``question(*given)``, a call of a user's method, within ``QUESTION_MAX_S``.
 
         Raises:
             _NotReached: The method raised an error of the network or of its client library.
@@ -369,7 +359,7 @@ class GuardedSystem:
         name = f"{question.__name__}()"
         try:
             async with asyncio.timeout(QUESTION_MAX_S):
-                return await self.run(question, *about)
+                return await self.run(question, *given)
         except TimeoutError as error:
             late = f"{name} did not return within {QUESTION_MAX_S:g} s ({defined_at(question)})"
             raise UserCodeFailed(late) from error
@@ -379,24 +369,23 @@ class GuardedSystem:
             self.blame(f"{name}: {error}")
             raise UserCodeFailed(f"{name}: {error}") from error
 
-    async def _detail(
-        self, question: Callable[..., Any], nodes: Sequence[Node], kind: type[Answer]
-    ) -> Answer | None:
-        """Return an answer of this ``kind`` that the run can do without; ``None`` if none comes."""
-        try:
-            return msgspec.convert(await self._answer(question, nodes), kind)
-        except msgspec.ValidationError as error:
-            self.blame(str(mistake_in(question, f"{question.__name__}() returned: {error}")))
-        except (UserCodeFailed, _NotReached):
-            pass
-        return None
+    async def _checked(self, question: Callable[..., Any], kind: Any, *given: object) -> Any:
+        """Return an answer of this ``kind``, or the text of an error of the user's driver.
 
-    def _text_or_none(self, method: str, answer: object) -> str | None:
-        """Return ``answer`` if it is a string or ``None``; otherwise blame the user's method."""
-        if answer is None or isinstance(answer, str):
-            return answer
-        self.blame(f"{method}() returned {answer!r}, neither a string nor None")
-        return None
+        Raises:
+            UserCodeFailed: The method timed out, has a bug, or returned something else.
+        """
+        try:
+            answer = await self._answer(question, *given)
+        except _NotReached as error:
+            return str(error)
+        try:
+            # As a dict, a dataclass has its fields checked, too.
+            return msgspec.convert(asdict(answer) if isinstance(answer, Settling) else answer, kind)
+        except msgspec.ValidationError as error:
+            problem = f"{question.__name__}() returned {answer!r:.80}: {error}"
+            self.blame(str(mistake_in(question, problem)))
+            raise UserCodeFailed(problem) from error
 
     async def _watch_blocking(self, loop: UserLoop) -> None:
         where = await loop.wait_until_blocked()
@@ -407,8 +396,9 @@ class _NotReached(Exception):
     """The user's ``ready``, ``leader`` or ``unsettled`` failed because a node is unreachable."""
 
 
-def _evidence(method: Callable[..., object], answer: object) -> Evidence:
-    if answer is None or isinstance(answer, Evidence):
-        return answer or Evidence()
-    problem = f"--system: {method.__name__}() returned {answer!r}, neither Evidence nor None"
-    raise mistake_in(method, problem)
+def about(method: Callable[..., Any], node: Node, nodes: Sequence[Node]) -> tuple[object, ...]:
+    """Return the arguments for ``method``: the node, and also all nodes if it needs two."""
+    with suppress(TypeError):
+        inspect.signature(method).bind(node)
+        return (node,)
+    return node, nodes

@@ -1,12 +1,20 @@
-"""Follow the logs of nodes as they grow."""
+"""Follow the logs of nodes as they grow, and watch them for lines that must not be there."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+from hearsay.histories.cluster.log_lines import without_numbers
+
+LINE_MAX: Final = 500
+"""A reported log line is cut to this many characters."""
+ALARMS_MAX: Final = 1_000
+"""A run reports at most this many different lines."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,3 +60,47 @@ class LogFollower:
         complete = added[: added.rfind(b"\n") + 1]
         self._read[node] += len(complete)
         return complete.decode("utf-8", "replace").splitlines()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Alarm:
+    """A line in the log of ``node``, and the regular expression that it matches."""
+
+    node: str
+    line: str
+    pattern: str
+
+
+class LogWatch:
+    """Scans the nodes' logs for regular expressions, and reports each line once per node.
+
+    Lines that differ only in their numbers count as one.
+    """
+
+    def __init__(self, logs: LogFollower, patterns: Iterable[str]) -> None:
+        """Watch for lines that match one of ``patterns``."""
+        self._logs = logs
+        self._patterns = tuple(map(re.compile, patterns))
+        self._found: dict[tuple[str, str], Alarm] = {}
+        self._reported: set[tuple[str, str]] = set()
+        if self._patterns:
+            logs.listeners.append(self._scan)
+
+    def skip(self, node: str) -> None:
+        """Discard what ``node`` has logged since its last alarms, so that it raises none."""
+        self._logs.catch_up(node)
+        self._found = {key: alarm for key, alarm in self._found.items() if alarm.node != node}
+
+    def look(self) -> Iterator[Alarm]:
+        """Yield an alarm for each new log line that matches a pattern, once per node and line."""
+        self._logs.catch_up()
+        for key in tuple(self._found):
+            self._reported.add(key)
+            yield self._found.pop(key)
+
+    def _scan(self, line: LoggedLine) -> None:
+        for pattern in self._patterns:
+            if pattern.search(line.text) and len(self._reported) + len(self._found) < ALARMS_MAX:
+                alarm = Alarm(node=line.node, line=line.text[:LINE_MAX], pattern=pattern.pattern)
+                if (key := (line.node, without_numbers(alarm.line))) not in self._reported:
+                    self._found.setdefault(key, alarm)

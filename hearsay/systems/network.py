@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import os
 import random
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
+from dataclasses import replace
+from pathlib import Path
 from typing import Protocol
 
+from hearsay.histories.op import ProcessId
 from hearsay.nemesis.layer import LinkLayer
 from hearsay.nemesis.proxy.connection import Address
 from hearsay.nemesis.proxy.control import ProxyLayer
-from hearsay.system_under_test.conditions import CallCondition, Condition, Lossy
+from hearsay.system_under_test.control import CLIENTS
+from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.openers import Openers
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.systems.definition import nodes_by_role
 from hearsay.systems.hosts.host import Host
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
@@ -25,9 +31,6 @@ class Network(Protocol):
     @property
     def links(self) -> LinkLayer:
         """Return the layer that carries all traffic, and imposes faults on it."""
-
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        """Explain why ``links`` cannot impose ``condition``; return ``None`` if it can."""
 
     def host(self, name: str) -> Host | None:
         """Return the host of a node, of ``CLIENTS`` or of ``HARNESS``; ``None`` is the machine."""
@@ -55,7 +58,6 @@ class Proxies:
         roots: Callable[[], Mapping[str, int]],
     ) -> None:
         """Reserve ports and make proxies; ``roots`` maps running nodes to their first processes."""
-        self._messages = system.messages
         assert not isinstance(system.messages, MaelstromNetwork)
         with ExitStack() as opened:
             self._ports = {
@@ -74,16 +76,6 @@ class Proxies:
             opened.callback(self.links.close)
             self._opened = opened.pop_all()
 
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        if self._messages == "lines" and isinstance(condition, Lossy):
-            return None
-        if self._messages in (None, "lines") and isinstance(condition, CallCondition):
-            return (
-                "proxies cannot tell calls apart under TLS, or in a protocol that System.messages"
-                " does not name"
-            )
-        return None
-
     def host(self, name: str) -> None:
         del name
 
@@ -101,3 +93,73 @@ class Proxies:
 
     def close(self) -> None:
         self._opened.close()
+
+
+class NodeViews:
+    """The nodes of one run, as they see themselves and as clients see them."""
+
+    def __init__(
+        self,
+        network: Network,
+        system: System,
+        nodes: Sequence[NodeId],
+        directory: Path,
+        workload: str,
+    ) -> None:
+        self._network = network
+        self._system = system
+        self._nodes = nodes
+        self._directory = directory
+        self._workload = workload
+        self._services = tuple(system.ports)
+        self._roles = nodes_by_role(system)
+
+    def planned(self, node: NodeId) -> Node:
+        """Return ``node`` as it sees itself, with the ports that are reserved for it."""
+        listeners = {service: self._network.listener(node, service) for service in self._services}
+        members: dict[str, Mapping[str, str]] = {
+            member: {service: self._route(None, member, service) for service in self._services}
+            for member in self._nodes
+        }
+        return Node(
+            name=node,
+            host=listeners[self._services[0]][0],
+            ports={service: port for service, (_, port) in listeners.items()},
+            directory=(self._directory / node).resolve(),
+            members=members,
+            peers=self._routes(node, [peer for peer in self._nodes if peer != node]),
+            user=self._system.user if os.geteuid() == 0 else None,
+            workload=self._workload,
+            role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
+            roles=self._roles,
+        )
+
+    def of_node(self, node: Node) -> tuple[Node, ...]:
+        """Return all nodes as ``node`` sees them: the others where it reaches them."""
+        return tuple(
+            node if name == node.name else self._reached(node.name, self.planned(name))
+            for name in self._nodes
+        )
+
+    def of_client(self, process: ProcessId, nodes: Sequence[Node]) -> dict[str, Node]:
+        """Return ``nodes`` by name as a client sees them, perhaps with the addresses of proxies."""
+        return {
+            node.name: replace(
+                self._reached(CLIENTS, node),
+                peers=self._routes(CLIENTS, [peer for peer in self._nodes if peer != node.name]),
+                process=process,
+            )
+            for node in nodes
+        }
+
+    def _reached(self, source: str, node: Node) -> Node:
+        ways = {name: self._network.address(source, node.name, name) for name in self._services}
+        ports = {service: port for service, (_, port) in ways.items()}
+        return replace(node, host=ways[self._services[0]][0], ports=ports)
+
+    def _routes(self, source: str, targets: Sequence[str]) -> dict[str, str]:
+        return {target: self._route(source, target, self._services[0]) for target in targets}
+
+    def _route(self, source: str | None, target: str, service: str) -> str:
+        host, port = self._network.address(source, target, service)
+        return f"{host}:{port}"

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, Protocol, TypeAlias, TypeVar
 
 from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
 from hearsay.histories.cluster.poll import (
@@ -26,8 +26,8 @@ from hearsay.mistakes import Raised, defined_at, mistake_in
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.background import in_background
 from hearsay.systems.guarded import QUESTION_MAX_S, GuardedSystem
+from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import overrides
-from hearsay.systems.member import Member
 from hearsay.systems.poll_answers import WrongAnswer, log_of, status_of
 from hearsay.wall_clock import loop_deadline, pause
 
@@ -52,6 +52,18 @@ DYING_MAX_S: Final = 0.3
 _OVER: Final = object()
 
 
+class Polled(Protocol):
+    """A node, and how it is now."""
+
+    node: Node
+
+    @property
+    def running(self) -> bool: ...
+
+    @property
+    def is_awake(self) -> bool: ...
+
+
 @dataclass(slots=True)
 class _Life:
     """The polling of one node from a start to its end.
@@ -62,7 +74,7 @@ class _Life:
         waiting: Those who want a round now; each is told when it is over.
     """
 
-    member: Member
+    member: Polled
     number: int
     status: Status | None = None
     log_due: int = 0
@@ -96,7 +108,7 @@ class Polling:
         self._silence = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
-    def begin(self, member: Member) -> None:
+    def begin(self, member: Polled) -> None:
         """Poll a node that has started, unless it is polled already."""
         name = member.node.name
         if self._methods and name not in self._tasks:
@@ -160,7 +172,7 @@ class Polling:
     def complaints(self) -> Iterator[str]:
         """Say which methods never answered, or are no longer called because they hang."""
         for name in self._methods:
-            place = defined_at(getattr(self._guarded.system, name))
+            place = defined_at(self._guarded.method(name))
             stuck = [
                 node
                 for (method, node), calls in self._calls.items()
@@ -225,10 +237,10 @@ class Polling:
             )
 
     async def _ask(
-        self, name: str, member: Member, read: Callable[[object], Answer]
+        self, name: str, member: Polled, read: Callable[[object], Answer]
     ) -> Answer | None:
         """Return the answer of the method ``name``, or ``None``; a mistake in it ends the run."""
-        method = getattr(self._guarded.system, name)
+        method = self._guarded.method(name)
         try:
             if (given := await self._call(name, member)) is None:
                 return None
@@ -249,12 +261,12 @@ class Polling:
             self._guarded.blame_fault(problem)
         return None
 
-    async def _call(self, name: str, member: Member) -> object:
+    async def _call(self, name: str, member: Polled) -> object:
         """Return what the method returns in time, or else ``None``.  Raises ``Raised``."""
         calls = self._calls[name, member.node.name]
         if len(calls) >= HANGING_MAX:
             return None
-        method = getattr(self._guarded.system, name)
+        method = self._guarded.method(name)
         call = asyncio.create_task(self._answer(name, member))
         calls.add(call)
         call.add_done_callback(calls.discard)
@@ -272,14 +284,14 @@ class Polling:
             self._explain_silence(name, "it returned None")
         return answer
 
-    async def _answer(self, name: str, member: Member) -> object:
+    async def _answer(self, name: str, member: Polled) -> object:
         """Return what the method returns, yields or raises; nobody may wait for it any more."""
         node = member.node.name
         life = self._tasks.get(node)
         try:
             answer = self._suspended.pop(node, None) if name == "status" else None
             if answer is None:
-                answer = await self._guarded.run(getattr(self._guarded.system, name), member.node)
+                answer = await self._guarded.run(self._guarded.method(name), member.node)
             if name == "status" and isinstance(answer, Generator | AsyncGenerator):
                 return await self._resume(answer, node, life)
             if isinstance(answer, Iterator):

@@ -5,14 +5,18 @@ from __future__ import annotations
 import random
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ClassVar
+from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.nemesis.errors import NobodyToHit
+from hearsay.nemesis.errors import Missed, NobodyToHit
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import Resolved, Role, Target, resolve
-from hearsay.system_under_test.control import Evidence, Link
+from hearsay.system_under_test.control import Evidence, Link, together
 from hearsay.system_under_test.names import NodeId
+
+Hit: TypeAlias = tuple[Sequence[NodeId], Evidence]
+"""The nodes that a fault has hit, and what it did there."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +26,7 @@ class Scene:
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
     nodes. ``rng`` is the random generator for the fault's choices. ``there`` is the node whose
     event has fired the fault, if it had a trigger. ``damaged`` is the answer of
-    ``Corruptible.damaged_nodes``.
+    ``DiskControl.damaged_nodes``.
     """
 
     nodes: tuple[NodeId, ...]
@@ -50,13 +54,13 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         needs: The capabilities that a system must have for the fault to be injected and undone.
         nodes_min: The size of the smallest cluster in which it can be injected.
         silences: True if the fault keeps the node from serving requests, or may do so at any
-            moment.
+            moment.  Nothing starts such a node until the fault is undone.
         removes: True if the node does not belong to the cluster while the fault is active.
         damages: True if it destroys data that the node had synced.
         hits_stopped: True if the fault may also hit a node that is not running.
     """
 
-    needs: ClassVar[tuple[type, ...]]
+    needs: ClassVar[tuple[Capability, ...]] = ()
     nodes_min: ClassVar[int] = 1
     silences: ClassVar[bool] = False
     removes: ClassVar[bool] = False
@@ -69,14 +73,29 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         """Return the planned fault in words, such as "kill the leader"."""
         raise NotImplementedError
 
-    async def do(self, node: NodeId, system: Any) -> Evidence:
-        """Inject the fault into ``node``, and return once it is active.
+    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
+        """Inject the fault into ``nodes``, and return once it is active.
 
-        Return an ``Evidence`` with any details worth reporting beyond the kind of the fault.
+        Raises:
+            Missed: It failed on each of them.
         """
+        hit, did = [], []
+        for node in nodes:
+            try:
+                did.append(await self.hit(node, parts))
+            except Missed as miss:
+                did.append(Evidence(f"missed {node}: {miss}", effect=False))
+            else:
+                hit.append(node)
+        if not hit:
+            raise Missed(together(did).words)
+        return hit, together(did)
+
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        """Inject the fault into one node; return any details beyond the kind of the fault."""
         raise NotImplementedError
 
-    async def undo(self, nodes: Sequence[NodeId], system: Any) -> Evidence:
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
         """Undo the fault, and return when that is done.
 
         Return an ``Evidence`` that says what was undone ("restarted n0"). It also says whether the
@@ -88,7 +107,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
 class LinkFault(Struct, frozen=True, tag_field="kind"):
     """A fault that hits links.  For its class attributes see ``NodeFault``."""
 
-    needs: ClassVar[tuple[type, ...]]
+    needs: ClassVar[tuple[Capability, ...]] = ()
     nodes_min: ClassVar[int] = 1
     silences: ClassVar[bool] = False
 
@@ -100,21 +119,13 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         """Return the nodes that the fault is aimed at, and the links that it hits."""
         raise NotImplementedError
 
-    async def do(self, links: frozenset[Link], system: Any) -> Evidence:
+    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
         """Inject the fault into ``links``; once it is active, return a record of what was done."""
         raise NotImplementedError
 
-    async def undo(self, links: frozenset[Link], system: Any) -> Evidence:
+    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
         """Undo the fault, and return when that is done.
 
         Return an ``Evidence`` with the effect of the fault: "dropped 812 bytes on 4 links".
         """
         raise NotImplementedError
-
-    def why_unsuited(self, system: Any) -> str | None:
-        """Return why the fault cannot work on ``system``, or ``None`` if it can.
-
-        It need not check that the system has the interfaces in ``self.needs``.
-        """
-        del system
-        return None

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from typing import TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import Evidence, Skewable, together
+from hearsay.system_under_test.control import Evidence, together
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import Nanos, NodeId
 
@@ -15,7 +16,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class ClockFault(NodeFault, frozen=True):
     """The base class of clock faults: ``do`` imposes a condition, and ``undo`` lifts it."""
 
-    needs = (Skewable,)
+    needs = (Capability.CLOCK,)
 
     def __post_init__(self) -> None:
         self.condition()
@@ -34,12 +35,14 @@ class ClockFault(NodeFault, frozen=True):
     def _words(self) -> str:
         raise NotImplementedError
 
-    async def do(self, node: NodeId, system: Skewable) -> Evidence:
-        shown = await system.impose_on_clock(node, self.condition())
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        shown = await parts.clocks.impose_on_clock(node, self.condition())
         return together((Evidence(self._words(), shown.effect), shown))
 
-    async def undo(self, nodes: Sequence[NodeId], system: Skewable) -> Evidence:
-        read = together([await system.lift_from_clock(node, self.condition()) for node in nodes])
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        read = together(
+            [await parts.clocks.lift_from_clock(node, self.condition()) for node in nodes]
+        )
         words = f"let the clocks of {', '.join(nodes)} run normally again"
         return together((Evidence(words, read.effect), read))
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import Customized, Evidence
+from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.names import NodeId
 
 
@@ -15,13 +16,13 @@ class Custom(NodeFault, frozen=True, tag="custom"):
 
     name: str
 
-    needs = (Customized,)
-
     def describe(self) -> str:
         return f"{self.name} on {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Customized) -> Evidence:
-        return await system.begin_fault(self.name, node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        assert parts.own is not None, "the catalogue refuses it otherwise"
+        return await parts.own.begin_fault(self.name, node)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Customized) -> Evidence:
-        return await system.end_fault(self.name, nodes)
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        assert parts.own is not None
+        return await parts.own.end_fault(self.name, nodes)

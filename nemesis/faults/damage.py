@@ -7,13 +7,11 @@ from typing import ClassVar, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.globs import require_glob
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
-    Corruptible,
     Corruption,
-    Damageable,
     Evidence,
-    Killable,
 )
 from hearsay.system_under_test.names import NodeId
 
@@ -24,12 +22,12 @@ class DamageFault(NodeFault, frozen=True):
     The node may then refuse to run, or recover its data from the other nodes.
     """
 
-    needs: ClassVar[tuple[type, ...]] = (Damageable, Killable)
+    needs = (Capability.DAMAGE, Capability.KILL)
     silences = True
     damages = True
 
-    async def undo(self, nodes: Sequence[NodeId], system: Damageable) -> Evidence:
-        return await system.start_damaged(*nodes)
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        return await parts.disks.start_damaged(*nodes)
 
 
 class LoseDisk(DamageFault, frozen=True, tag="lose-disk"):
@@ -38,8 +36,8 @@ class LoseDisk(DamageFault, frozen=True, tag="lose-disk"):
     def describe(self) -> str:
         return f"delete all data of {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Damageable) -> Evidence:
-        return await system.lose_disk(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.disks.lose_disk(node)
 
 
 class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
@@ -49,7 +47,6 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
     By default the system says which files hold its data.
     """
 
-    needs: ClassVar[tuple[type, ...]] = (Corruptible, Damageable, Killable)
     how: ClassVar[Corruption]
 
     files: str = ""
@@ -58,8 +55,8 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
         if self.files:
             require_glob("files", self.files)
 
-    async def do(self, node: NodeId, system: Corruptible) -> Evidence:
-        return await system.corrupt(node, self.how, self.files)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.disks.corrupt(node, self.how, self.files)
 
     def _of(self, default: str) -> str:
         return f"{self.files or default} of {describe_target(self.target)}"
@@ -68,14 +65,10 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
 class FlipBit(FileFault, frozen=True, tag="flip-bit"):
     """A fault that kills the target and damages something that was durable on its disk."""
 
-    needs = (Damageable, Killable)
     how = "flip-bit"
 
     def describe(self) -> str:
         return f"flip a bit {'in' if self.files else 'on'} {self._of('the disk')}"
-
-    async def do(self, node: NodeId, system: Corruptible) -> Evidence:
-        return await (super().do(node, system) if self.files else system.flip_bit(node))
 
 
 class ZeroBlock(FileFault, frozen=True, tag="zero-block"):
@@ -114,5 +107,5 @@ def is_damage(fault: object) -> bool:
 
 
 def needs_files(fault: object) -> bool:
-    """Return whether only a system that is ``Corruptible`` can suffer ``fault``."""
-    return isinstance(fault, FileFault) and (Corruptible in fault.needs or bool(fault.files))
+    """Return whether ``fault`` needs real files, which simulated nodes lack."""
+    return isinstance(fault, FileFault) and (fault.how != "flip-bit" or bool(fault.files))

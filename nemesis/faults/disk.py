@@ -3,26 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import ClassVar, Protocol, TypeAlias
+from typing import TypeAlias
 
-from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.faults.process import EndingFault
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test import machine
 from hearsay.system_under_test.control import (
-    Damageable,
-    DiskFaulty,
     Evidence,
-    Fillable,
-    Killable,
-    Powered,
     Tearing,
     together,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
-
-
-class _DiskFaultyKillable(DiskFaulty, Killable, Protocol): ...
 
 
 class LosePower(EndingFault, frozen=True, tag="lose-power"):
@@ -30,16 +23,16 @@ class LosePower(EndingFault, frozen=True, tag="lose-power"):
 
     torn: Tearing = False
 
-    needs = (Powered, Killable)
+    needs = (Capability.POWER, Capability.KILL)
 
     def describe(self) -> str:
         part = f" ({self.torn})" * isinstance(self.torn, str)
         tearing = f", tearing its last write{part}" * bool(self.torn)
         return f"cut the power of {describe_target(self.target)}{tearing}"
 
-    async def do_at_once(self, nodes: Sequence[NodeId], system: Powered) -> Evidence:
-        """Replace ``do``: a node that outlived another could still sync what that one has lost."""
-        return await system.lose_power(*nodes, torn=self.torn)
+    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
+        # All at once: a node that outlived another could still sync what that one has lost.
+        return nodes, await parts.disks.lose_power(*nodes, torn=self.torn)
 
 
 class TearLog(EndingFault, frozen=True, tag="tear-log"):
@@ -49,13 +42,13 @@ class TearLog(EndingFault, frozen=True, tag="tear-log"):
     node loses entries that it has acknowledged.
     """
 
-    needs = (Damageable, Killable)
+    needs = (Capability.CRASH, Capability.KILL)
 
     def describe(self) -> str:
         return f"leave half a record at the end of the log of {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Damageable) -> Evidence:
-        return await system.tear_log(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.disks.tear_log(node)
 
 
 class DiskConditionFault(NodeFault, frozen=True):
@@ -64,31 +57,29 @@ class DiskConditionFault(NodeFault, frozen=True):
     They are undone by lifting the condition, and by restarting the node's process if it has ended.
     """
 
-    needs: ClassVar[tuple[type, ...]] = (DiskFaulty, Killable)
+    needs = (Capability.DISK, Capability.KILL)
 
     def condition(self) -> machine.DiskCondition:
         """Return what is wrong with the disk while the fault is active."""
         raise NotImplementedError
 
-    async def do(self, node: NodeId, system: DiskFaulty) -> Evidence:
-        await system.impose_on_disk(node, self.condition())
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        await parts.disks.impose_on_disk(node, self.condition())
         return Evidence()
 
-    async def undo(self, nodes: Sequence[NodeId], system: _DiskFaultyKillable) -> Evidence:
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
         did = []
         for node in nodes:
-            did.append(await system.lift_from_disk(node, self.condition()))
+            did.append(await parts.disks.lift_from_disk(node, self.condition()))
             if self.silences:  # The node may still be stopping, or may not have hit the error.
-                await system.kill(node)
-        await system.start(*nodes)
+                await parts.nodes.kill(node)
+        await parts.nodes.start(*nodes)
         met = together(did)
         return together((Evidence(f"repaired the disk of {', '.join(nodes)}", met.effect), met))
 
 
 class FillDisk(DiskConditionFault, frozen=True, tag="fill-disk"):
     """A fault that leaves no room on the target's disks."""
-
-    needs = (Fillable, Killable)
 
     def describe(self) -> str:
         return f"fill the disk of {describe_target(self.target)}"
@@ -111,8 +102,8 @@ class SlowDisk(DiskConditionFault, frozen=True, tag="slow-disk"):
     def condition(self) -> machine.SlowToSync:
         return machine.SlowToSync(self.latency_ns)
 
-    async def do(self, node: NodeId, system: DiskFaulty) -> Evidence:
-        await system.impose_on_disk(node, self.condition())
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        await parts.disks.impose_on_disk(node, self.condition())
         return Evidence(self._span())
 
     def _span(self) -> str:

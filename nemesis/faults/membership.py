@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, TypeAlias
+from typing import TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
-    Damageable,
     Evidence,
-    Killable,
-    Reconfigurable,
-    Transferable,
     together,
 )
 from hearsay.system_under_test.names import NodeId
@@ -24,7 +21,7 @@ class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
     Their processes keep running.  The fault is undone by readmitting them.
     """
 
-    needs = (Reconfigurable,)
+    needs = (Capability.MEMBERSHIP,)
     nodes_min = 2
     hits_stopped = True
     removes = True
@@ -32,14 +29,11 @@ class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
     def describe(self) -> str:
         return f"remove {describe_target(self.target)} from the cluster"
 
-    async def do(self, node: NodeId, system: Reconfigurable) -> Evidence:
-        return await system.remove(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.members.remove(node)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Reconfigurable) -> Evidence:
-        return Evidence(await system.readmit(nodes) or "all nodes are members again")
-
-
-class _Replaceable(Reconfigurable, Damageable, Killable, Protocol): ...
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
 
 
 class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
@@ -49,7 +43,7 @@ class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
     the fault starts the node with an empty disk and adds it to the cluster again.
     """
 
-    needs = (Reconfigurable, Damageable, Killable)
+    needs = (Capability.MEMBERSHIP, Capability.DAMAGE, Capability.KILL)
     nodes_min = 2
     silences = True
     removes = True
@@ -58,29 +52,29 @@ class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
     def describe(self) -> str:
         return f"replace {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: _Replaceable) -> Evidence:
-        return together((await system.remove(node), await system.lose_disk(node)))
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return together((await parts.members.remove(node), await parts.disks.lose_disk(node)))
 
-    async def undo(self, nodes: Sequence[NodeId], system: _Replaceable) -> Evidence:
-        await system.start(*nodes)
-        return Evidence(await system.readmit(nodes) or "all nodes are members again")
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        await parts.nodes.start(*nodes)
+        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
 
 
 class TransferLeadership(NodeFault, frozen=True, tag="transfer-leadership"):
     """A fault that hands leadership to the target.  There is nothing to undo."""
 
-    needs = (Transferable,)
+    needs = (Capability.TRANSFER,)
     nodes_min = 2
     hits_stopped = True
 
     def describe(self) -> str:
         return f"hand leadership to {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Transferable) -> Evidence:
-        return await system.transfer(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.members.transfer(node)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Transferable) -> Evidence:
-        del nodes, system
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        del nodes, parts
         return Evidence()
 
 

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from hearsay.nemesis import partition
 from hearsay.nemesis.faults.base import LinkFault, Scene
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -36,7 +37,7 @@ from hearsay.system_under_test.conditions import (
     Slow,
     describe_condition,
 )
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Partitionable, together
+from hearsay.system_under_test.control import CLIENTS, Evidence, Link, together
 from hearsay.system_under_test.names import Nanos, NodeId
 
 CUT: Final = Cut()
@@ -45,22 +46,17 @@ CUT: Final = Cut()
 class Imposed(LinkFault, frozen=True):
     """The base class of faults that impose a condition on links; ``undo`` lifts the condition."""
 
-    needs = (Partitionable,)
-
     @property
     def condition(self) -> Condition:
         """Return what is wrong with the links while the fault is active."""
         raise NotImplementedError
 
-    async def do(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        await system.impose(links, self.condition)
+    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        await parts.links.impose(links, self.condition)
         return Evidence(describe_condition(self.condition))
 
-    async def undo(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        return await system.lift(links, self.condition)
-
-    def why_unsuited(self, system: Partitionable) -> str | None:
-        return system.cannot_suffer(self.condition)
+    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        return await parts.links.lift(links, self.condition)
 
 
 class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
@@ -74,8 +70,8 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
     def condition(self) -> Condition:
         return self.how
 
-    async def do(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        said = await super().do(links, system)
+    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        said = await super().do(links, parts)
         where = partition.describe_cuts(links)
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
@@ -244,7 +240,6 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
 
     period_ns: Nanos
 
-    needs = (Partitionable,)
     nodes_min = 2
 
     def __post_init__(self) -> None:
@@ -257,13 +252,13 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
         nodes = scene.nodes
         return Resolved(nodes), partition.isolate(nodes, nodes)
 
-    async def do(self, links: frozenset[Link], system: Partitionable) -> Evidence:
+    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
         for condition, part in self.parts(links):
-            await system.impose(part, condition)
+            await parts.links.impose(part, condition)
         return Evidence()
 
-    async def undo(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        return together([await system.lift(part, how) for how, part in self.parts(links)])
+    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        return together([await parts.links.lift(part, how) for how, part in self.parts(links)])
 
     def parts(self, links: frozenset[Link]) -> Iterator[tuple[Flapping, frozenset[Link]]]:
         """Yield one pair for each node: (a ``Flapping`` condition, the links of that node).
@@ -327,8 +322,6 @@ class ResetConnections(LinkFault, frozen=True, tag="reset"):
 
     target: Target
 
-    needs = (Partitionable,)
-
     def describe(self) -> str:
         return f"reset the connections of {describe_target(self.target)}"
 
@@ -336,11 +329,11 @@ class ResetConnections(LinkFault, frozen=True, tag="reset"):
         hit = scene.resolve(self.target)
         return hit, _links_of(hit.nodes, scene.nodes)
 
-    async def do(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        return await system.reset(links)
+    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        return await parts.links.reset(links)
 
-    async def undo(self, links: frozenset[Link], system: Partitionable) -> Evidence:
-        del links, system
+    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
+        del links, parts
         return Evidence()
 
 

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from typing import Protocol, TypeAlias
+from collections.abc import Sequence
+from typing import TypeAlias
 
-from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.globs import require_glob
+from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import (
     CALLS,
     STEPS,
-    Crashable,
     Evidence,
-    Killable,
     Moment,
-    Pausable,
-    SlowToStart,
-    Terminable,
     together,
 )
 from hearsay.system_under_test.names import NodeId
@@ -28,22 +24,22 @@ class EndingFault(NodeFault, frozen=True):
 
     silences = True
 
-    async def undo(self, nodes: Sequence[NodeId], system: Killable) -> Evidence:
-        await system.start(*nodes)
-        return _restarts(nodes, system)
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        await parts.nodes.start(*nodes)
+        return _restarts(nodes, parts)
 
 
 class Kill(EndingFault, frozen=True, tag="kill"):
     """A fault that kills the target's processes (SIGKILL); undone by starting them again."""
 
-    needs = (Killable,)
+    needs = (Capability.KILL,)
 
     def describe(self) -> str:
         return f"kill {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Killable) -> Evidence:
-        await system.kill(node)
-        return Evidence(effect=True)
+    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
+        await parts.nodes.kill(*nodes)
+        return nodes, Evidence(effect=True)
 
 
 class Terminate(EndingFault, frozen=True, tag="terminate"):
@@ -52,37 +48,36 @@ class Terminate(EndingFault, frozen=True, tag="terminate"):
     In the built-in cluster, a leader first tries to hand over its leadership.
     """
 
-    needs = (Terminable, Killable)
+    needs = (Capability.TERMINATE, Capability.KILL)
 
     def describe(self) -> str:
         return f"terminate {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Terminable) -> Evidence:
-        await system.terminate(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        await parts.nodes.terminate(node)
         return Evidence(effect=True)
 
 
 class Pause(NodeFault, frozen=True, tag="pause"):
     """A fault that stops the target's processes from running (SIGSTOP); undone by resuming them."""
 
-    needs = (Pausable,)
+    needs = (Capability.PAUSE,)
     silences = True
 
     def describe(self) -> str:
         return f"pause {describe_target(self.target)}"
 
-    async def do(self, node: NodeId, system: Pausable) -> Evidence:
-        await system.pause(node)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        await parts.nodes.pause(node)
+        parts.links.expect_silence(node)
         return Evidence(effect=True)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Pausable) -> Evidence:
-        silent = [Evidence(effect=await system.resume(node)) for node in nodes]
-        effect = together(silent).effect
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        effect = together(Evidence(effect=parts.links.was_silent(node)) for node in nodes).effect
+        for node in nodes:
+            await parts.nodes.resume(node)
         spoke = ", but they kept sending while paused" * (effect is False)
         return Evidence(f"resumed {', '.join(nodes)}{spoke}", effect)
-
-
-class _CrashableKillable(Crashable, Killable, Protocol): ...
 
 
 class CrashAt(NodeFault, frozen=True, tag="crash-at"):
@@ -97,7 +92,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     count: int = 1
     files: str = ""
 
-    needs = (Crashable, Killable)
+    needs = (Capability.CRASH, Capability.KILL)
     silences = True
 
     def __post_init__(self) -> None:
@@ -112,25 +107,25 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     def why_unknown(self, *, at_calls: bool) -> str | None:
         """Return why a system lacks this crash point: "has no ..."; ``None`` if it has it.
 
-        ``at_calls`` says whether it is crashed at its system calls, and not by its own failpoints.
+        ``at_calls`` says whether it is crashed at its system calls, and not simulated.
         """
         moments = CALLS if at_calls else STEPS
         if self.moment not in moments:
             known = ", ".join(moment.value for moment in moments)
             return f"has no moment '{self.moment.value}'; choose one of {known}"
         if self.files and not at_calls:
-            return "has crash points of its own, which know no files; leave out the field files"
+            return "knows no files; leave out the field files"
         return None
 
-    async def do(self, node: NodeId, system: Crashable) -> Evidence:
-        await system.crash_at(node, self.moment, self.count, self.files)
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        await parts.disks.crash_at(node, self.moment, self.count, self.files)
         return Evidence(self._when())
 
-    async def undo(self, nodes: Sequence[NodeId], system: _CrashableKillable) -> Evidence:
-        did = {node: await system.let_live(node) for node in nodes}
-        await system.start(*nodes)
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        did = {node: await parts.disks.let_live(node) for node in nodes}
+        await parts.nodes.start(*nodes)
         ended = [node for node in nodes if did[node].effect]
-        said = _restarts(ended, system) if ended else Evidence("no node reached the crash point")
+        said = _restarts(ended, parts) if ended else Evidence("no node reached the crash point")
         return Evidence(together((*did.values(), said)).words, effect=bool(ended))
 
     def _when(self) -> str:
@@ -141,12 +136,15 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
 ProcessFault: TypeAlias = Kill | Terminate | Pause | CrashAt
 
 
-def _restarts(nodes: Sequence[NodeId], system: Killable) -> Evidence:
+def _restarts(nodes: Sequence[NodeId], parts: Parts) -> Evidence:
     """Say what has become of ``nodes``, which were just started again."""
-    alive: Collection[str] = nodes
-    if isinstance(system, SlowToStart):
-        alive = {*system.running_nodes(), *system.starting()}
-    up = ", ".join(node for node in nodes if node in alive)
-    down = ", ".join(node for node in nodes if node not in alive)
-    said = (up and f"restarted {up}", down and f"{down} died while starting")
-    return Evidence("; ".join(filter(None, said)))
+    fates: dict[str, list[NodeId]] = {}
+    for node in nodes:
+        if parts.nodes.is_up(node):
+            fate = "restarted {}"
+        elif node in parts.nodes.holds:
+            fate = "{} stays down because of another fault"
+        else:
+            fate = "{} died while starting"
+        fates.setdefault(fate, []).append(node)
+    return Evidence("; ".join(fate.format(", ".join(who)) for fate, who in fates.items()))

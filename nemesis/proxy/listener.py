@@ -11,11 +11,11 @@ from typing import Final
 
 from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.proxy.connection import Address
+from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES
 
 LOOPBACK: Final = "127.0.0.1"
 _BACKLOG: Final = 1024
 _ACCEPT_PAUSE_S: Final = 0.2
-OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
 
 class Listener:

@@ -13,7 +13,7 @@ from typing import Final
 from hearsay.nemesis.gate import Gate
 from hearsay.nemesis.layer import UNDER_WAY_S, LinkLayer
 from hearsay.nemesis.switch.fabric import Fabric
-from hearsay.system_under_test.conditions import Condition, RpcFault
+from hearsay.system_under_test.conditions import Condition
 
 _SOL_PACKET: Final = 263
 _PACKET_VNET_HDR: Final = 15
@@ -57,13 +57,6 @@ def tap(interface: str) -> socket.socket:
         opened.close()
         raise
     return opened
-
-
-def cannot_switch(condition: Condition) -> str | None:
-    """Explain why the switch cannot impose ``condition``; return ``None`` if it can."""
-    if isinstance(condition, RpcFault):
-        return "between hosts Hearsay sees packets, not calls; use --network proxies"
-    return None
 
 
 class Switch(LinkLayer):

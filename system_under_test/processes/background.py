@@ -1,9 +1,9 @@
-"""Start tasks that nobody awaits, without losing their errors."""
+"""Run tasks side by side, without losing their errors."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from typing import Any
 
 
@@ -15,3 +15,10 @@ def in_background(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     task = asyncio.get_running_loop().create_task(work)
     task.add_done_callback(lambda ended: ended.cancelled() or ended.result())
     return task
+
+
+async def all_of(works: Iterable[Coroutine[Any, Any, object]]) -> None:
+    """Run the coroutines concurrently until all have ended; then raise the first error, if any."""
+    for result in await asyncio.gather(*works, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result

@@ -78,11 +78,8 @@ class ChildProcess:
         arguments: Sequence[str],
         log: Path,
         on_death: Callable[[Death], None],
-        *,
-        inherited: Sequence[int] = (),
     ) -> None:
-        """Prepare the process without starting it; it will get the descriptors ``inherited``."""
-        self._inherited = inherited
+        """Prepare the process without starting it."""
         self.name: Final = name
         self._command = (*module_command(module), *arguments)
         self._log = log
@@ -142,7 +139,7 @@ class ChildProcess:
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,
-                pass_fds=(*self._inherited, *inherited),
+                pass_fds=inherited,
                 start_new_session=True,
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
@@ -165,12 +162,9 @@ class ChildProcess:
         self._asked_to_end = False
         return said
 
-    def may_end(self, *, may: bool = True) -> None:
-        """Expect the process to end by itself, so that its end is not reported as a death.
-
-        ``may=False`` cancels this.
-        """
-        self._asked_to_end = may
+    def may_end(self) -> None:
+        """Expect the process to end by itself, so that its end is not reported as a death."""
+        self._asked_to_end = True
 
     def reject(self, offence: str) -> None:
         """Kill the process as if it had crashed; ``offence`` says why, after its name."""
@@ -259,8 +253,8 @@ class ChildProcess:
                     line = await process.stdout.readline()
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
-                    failed = self._failed(f"was not ready within {self.start_timeout_s:g} s")
-                    raise NotReady(str(failed)) from error
+                    late = f"{self.name} was not ready within {self.start_timeout_s:g} s"
+                    raise NotReady(late, self._last_log_lines()) from error
         if not line:
             status = await process.wait()
             raise self._failed(self._offence or describe(status))
@@ -278,7 +272,7 @@ class ChildProcess:
             await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
 
     def _failed(self, problem: str) -> ProcessFailed:
-        return ProcessFailed("\n  ".join((f"{self.name} {problem}", *self._last_log_lines())))
+        return ProcessFailed(f"{self.name} {problem}", self._last_log_lines())
 
     def _last_log_lines(self) -> tuple[str, ...]:
         if not self._log.exists():

@@ -21,6 +21,14 @@ class LiveError(Exception):
 class ProcessFailed(LiveError):
     """A child process failed: for example, it ended early or did not react to a signal."""
 
+    def __init__(self, problem: str, last_log_lines: tuple[str, ...] = ()) -> None:
+        super().__init__(problem, last_log_lines)
+        self.problem = problem
+        self.last_log_lines = last_log_lines
+
+    def __str__(self) -> str:
+        return "\n  ".join((self.problem, *self.last_log_lines))
+
 
 class OutOfControl(LiveError):
     """We failed to run or to end a process.  The program itself is not to blame."""

@@ -8,12 +8,19 @@ from __future__ import annotations
 
 import ctypes
 import os
+import time
 from typing import Final
 
 # Calls that were added since Linux 5.1 have the same number on every common architecture.
 _PIDFD_OPEN: Final = 434
 _PIDFD_GETFD: Final = 438
 _TGKILL: Final = {"x86_64": 234, "aarch64": 131}
+_CLOCK_GETTIME: Final = 228
+_MACHINE: Final = os.uname().machine
+_LIBC: Final = ctypes.CDLL(None, use_errno=True)
+
+TRUE_TIME: Final = 0x48534159
+"""As a third argument, which Linux ignores, it lets ``clock_gettime`` past the supervisor."""
 
 # The kinds of namespaces, for ``unshare``.
 NEW_MOUNT, NEW_UTS, NEW_IPC = 0x20000, 0x4000000, 0x8000000
@@ -42,8 +49,17 @@ def pidfd_getfd(pidfd: int, descriptor: int) -> int:
 
 def tgkill(pid: int, thread: int, number: int) -> None:
     """Send a signal to one thread, on x86-64 and arm64; raise ``OSError`` if it has ended."""
-    if (call := _TGKILL.get(os.uname().machine)) is not None:
+    if (call := _TGKILL.get(_MACHINE)) is not None:
         call_libc("syscall", call, pid, thread, number)
+
+
+def true_monotonic_ns() -> int:
+    """Return the machine's monotonic time, even in a node whose clocks a fault has made wrong."""
+    if _MACHINE != "x86_64":  # Only there can clocks be made wrong.
+        return time.monotonic_ns()
+    shown = (ctypes.c_long * 2)()
+    _LIBC.syscall(_CLOCK_GETTIME, time.CLOCK_MONOTONIC, shown, TRUE_TIME)
+    return int(shown[0] * 10**9 + shown[1])
 
 
 def unshare(namespaces: int) -> None:
@@ -64,7 +80,7 @@ def mount(source: str, target: str, kind: str = "", flags: int = 0) -> None:
 def call_libc(function: str, *arguments: int | bytes) -> int:
     """Call a function of the C library; raise ``OSError`` if it returns a negative number."""
     words = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
-    answer: int = ctypes.CDLL(None, use_errno=True)[function](*words)
+    answer: int = _LIBC[function](*words)
     if answer < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return answer

@@ -71,14 +71,6 @@ def living(root: int) -> tuple[TreeProcess, ...]:
     )
 
 
-def descends_from(ancestor: int) -> bool:
-    """Return whether this process is a descendant of the process ``ancestor``."""
-    pid = os.getppid()
-    while pid != ancestor and (stat := _stat(PROC / str(pid))) is not None:
-        pid = stat.parent
-    return pid == ancestor != 0  # That number stands for any process of another namespace.
-
-
 def writing(root: int, file: Path) -> set[tuple[int, int]]:
     """Return each (process, descriptor) by which descendants of ``root`` can write ``file``."""
     found: set[tuple[int, int]] = set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hearsay.system_under_test.conditions import Condition, Cut
-from hearsay.system_under_test.control import Evidence, Link
+from hearsay.system_under_test.control import Evidence, Holds, Link
 from hearsay.system_under_test.names import NodeId
 
 
@@ -13,14 +13,20 @@ def node_names(count: int) -> tuple[NodeId, ...]:
     return tuple(NodeId(f"n{i}") for i in range(count))
 
 
-class BareSystem:
-    """A system that supports no faults at all."""
+class FakeSystem:
+    """A system that tracks faults in attributes that tests can inspect."""
 
     def __init__(self, count: int = 3, leader: str | None = "n1") -> None:
         self._nodes = node_names(count)
         self._leader = None if leader is None else NodeId(leader)
         self.failing: frozenset[str] = frozenset()
         self.did: list[str] = []
+        self.holds = Holds()
+        self.dead: set[NodeId] = set()
+        self.paused: set[NodeId] = set()
+        self.imposed: list[tuple[Link, Condition]] = []
+        self.removed: set[NodeId] = set()
+        self.resets: list[frozenset[Link]] = []
 
     @property
     def nodes(self) -> tuple[NodeId, ...]:
@@ -34,26 +40,34 @@ class BareSystem:
         if what in self.failing:
             raise RuntimeError(f"cannot {what}")
 
-
-class FakeSystem(BareSystem):
-    """A system that supports all faults, and tracks them in attributes that tests can inspect."""
-
-    def __init__(self, count: int = 3, leader: str | None = "n1") -> None:
-        super().__init__(count, leader)
-        self.dead: set[NodeId] = set()
-        self.paused: set[NodeId] = set()
-        self.imposed: list[tuple[Link, Condition]] = []
-        self.removed: set[NodeId] = set()
-        self.resets: list[frozenset[Link]] = []
-
     @property
     def healthy(self) -> bool:
         return not (self.dead or self.paused or self.imposed or self.removed)
 
-    async def kill(self, node: NodeId) -> None:
-        self.note(f"kill {node}")
-        self.dead.add(node)
-        self.paused.discard(node)
+    def is_up(self, node: NodeId) -> bool:
+        return node not in self.dead
+
+    def starting(self) -> Collection[NodeId]:
+        return ()
+
+    async def sources(self) -> dict[NodeId, NodeId]:
+        return {}
+
+    def damaged_nodes(self) -> None: ...
+
+    def expect_silence(self, node: NodeId) -> None: ...
+
+    def was_silent(self, node: NodeId) -> None: ...
+
+    async def heal_clock(self, node: NodeId) -> None: ...
+
+    repair_disk = let_live = heal_clock
+
+    async def kill(self, *nodes: NodeId) -> None:
+        for node in nodes:
+            self.note(f"kill {node}")
+            self.dead.add(node)
+            self.paused.discard(node)
 
     async def start(self, *nodes: NodeId) -> None:
         for node in nodes:
@@ -67,10 +81,6 @@ class FakeSystem(BareSystem):
     async def resume(self, node: NodeId) -> None:
         self.note(f"resume {node}")
         self.paused.discard(node)
-
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        del condition
-        return None
 
     @property
     def cuts(self) -> frozenset[Link]:

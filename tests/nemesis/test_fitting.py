@@ -21,6 +21,7 @@ from hearsay.nemesis.fault import (
 )
 from hearsay.nemesis.fitting import check_fits, misfit
 from hearsay.nemesis.inject import inject
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Timed, arrange
 from hearsay.nemesis.strategies import faults
 from hearsay.nemesis.target import All, Leader, Named
@@ -75,4 +76,4 @@ async def test_fault_that_fits_can_be_aimed() -> None:
     for count in range(1, 7):
         for fault in (Isolate(All()), Bridge(), MajoritiesRing(), Kill(All())):
             if misfit(fault, node_names(count)) is None:
-                assert (await inject(fault, FakeSystem(count), random.Random(1))).nodes
+                assert (await inject(fault, Parts.of(FakeSystem(count)), random.Random(1))).nodes

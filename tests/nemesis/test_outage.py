@@ -9,6 +9,7 @@ import pytest
 from hearsay.nemesis.errors import NobodyToHit
 from hearsay.nemesis.fault import Fault, Isolate, Kill, Pause, RemoveNode
 from hearsay.nemesis.inject import Injected, inject, undo
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from tests.nemesis.fake_system import FakeSystem, node_names
 
@@ -27,7 +28,7 @@ async def overlapped(
     refused = []
     for fault in faults:
         try:
-            held.append(await inject(fault, system, rng, held))
+            held.append(await inject(fault, Parts.of(system), rng, held))
         except NobodyToHit as error:
             refused.append(str(error))
     return held, refused
@@ -58,9 +59,9 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
 async def test_undoing_reverts_what_was_done_and_nothing_else() -> None:
     system = FakeSystem(count=5)
     (kill, pause), _ = await overlapped(system, Kill(Named((N0,))), Pause(Named((N3,))))
-    await undo(kill, system)
+    await undo(kill, Parts.of(system))
     assert (system.dead, system.paused) == (set(), {N3})
-    await undo(pause, system)
+    await undo(pause, Parts.of(system))
     assert system.healthy
 
 
@@ -106,9 +107,9 @@ async def test_removed_nodes_come_back_one_fault_at_a_time() -> None:
     (first, second), _ = await overlapped(
         system, RemoveNode(Named((N0,))), RemoveNode(Named((N1,)))
     )
-    assert (await undo(first, system)).words == "n0 was added"
+    assert (await undo(first, Parts.of(system))).words == "n0 was added"
     assert system.removed == {N1}
-    assert (await undo(second, system)).words == "n1 was added"
+    assert (await undo(second, Parts.of(system))).words == "n1 was added"
 
 
 async def test_the_leader_that_is_to_end_already_is_replaced_and_the_detail_says_so() -> None:

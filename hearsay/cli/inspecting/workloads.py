@@ -82,7 +82,7 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     from hearsay.systems.file import load_system  # noqa: PLC0415  It is slow to import.
 
     known, loaded = {}, load_system(system)
-    defaults = loaded.default_options
+    defaults = loaded.defaults.options
     for name, each in (workloads_of(loaded) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
             raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")

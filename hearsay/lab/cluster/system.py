@@ -5,13 +5,12 @@ It is described to Hearsay as any other system is.  Its options are --bug and --
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from pathlib import Path
-from typing import Final, Self, assert_never
+from typing import Final, Self
 
-from hearsay.histories.cluster.event import Wait
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.calls import ExchangeCalls
 from hearsay.lab.cluster.client import SessionClient
@@ -24,7 +23,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.failpoints import Failpoint
+from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.core.log.membership import outsiders
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -35,21 +34,20 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NODE_MODULE, NodeSpec
-from hearsay.system_under_test.gossip_raft.runtime.faults import damage
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
-    Impose,
-    Lift,
-    tell,
-    text_of,
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
+from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
+    HEADER_BYTES,
+    payload_at,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
-from hearsay.system_under_test.machine import Drifting
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import module_command
 from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.system import Damage, System
+from hearsay.systems.interface.settings import Campaign, Clients, Files
+from hearsay.systems.interface.system import Reconfigurable, Replicated, Settling
 from hearsay.wall_clock import deadline_after, pause
+from hearsay.workloads.options import option
 
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
@@ -60,37 +58,49 @@ Below it, each process is on its own, so that faults have more to hit.
 """
 
 
-class GossipRaft(System):
+def _last_record(file: Path) -> int:
+    """Return where the last record of a log begins; a snapshot is one whole, with a checksum."""
+    data = file.read_bytes()
+    if is_snapshot(file):
+        return len(data)
+    start = end = 0
+    while (payload := payload_at(data, end)) is not None:
+        start, end = end, end + HEADER_BYTES + len(payload)
+    return start
+
+
+class GossipRaft(Replicated, Reconfigurable):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
     messages = ExchangeCalls()
-    smart_clients = True
-    never_blocks = True
-    tolerates_damage = True
-    cluster_sizes = (5, 1)
-    failpoints = ("clock", "disk", "power", "crash")
-    outlives_removal = True
     inspector = SYSTEMS[BUILT_IN].inspector
-    grace_ms = GRACE_MS
-    interleaves_transactions = False
-    flags = ("--bug", "--reads", "--option retries")
+    outlives_removal = True
+    files = Files(
+        durable=("wal.log*", "snapshot-*", "identity*"),
+        targets=("wal.log", "snapshot-*.bin"),
+        syncs_directories=True,
+        # No Raft node can notice that the end of its log is missing, or that its files are old.
+        tolerates_damage=("flip-bit", "zero-block", "wipe"),
+        last_write=_last_record,
+    )
+    clients = Clients(
+        smart=True, never_blocks=True, grace_ms=GRACE_MS, interleaves_transactions=False
+    )
+    campaign = Campaign(nodes=(5, 1))
+
+    bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
+    reads: Consistency = option(Consistency.LINEARIZABLE, "how reads are served; --reads sets it")
+    retries: Retries = option(Retries.NONE, "which requests clients send again")
 
     def for_run(self, options: RunOptions) -> Self:
-        run = copy.copy(self)
-        run._begin(options)  # noqa: SLF001  It is of this very class.
-        return run
-
-    def _begin(self, options: RunOptions) -> None:
         self._options = options
-        self._policy = policy_of(clients_of(options))
-        self._damage_rng = options.stream("damage")
+        self._policy = replace(policy_of(clients_of(options)), retries=self.retries)
         self._connections: Connections | None = None
         # The fault "crowd" needs many connections to refuse.
         self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
         self._redirects = Redirects() if self._shares else None
         self._closing = AsyncExitStack()
-        self._hurt: set[str] = set()
-        """The nodes whose data were lost or damaged, and which have not answered since."""
+        return self
 
     # --- life cycle ------------------------------------------------------------
 
@@ -102,12 +112,12 @@ class GossipRaft(System):
             address=_address(node),
             peers=_peers(node),
             directory=node.directory,
-            bug=self._options.bug,
+            bug=self.bug or None,
             seed=self._options.stream("node", node.name).getrandbits(32),
         )
         arguments = spec.configure(_run_of(node).name)
-        arguments += ["--quiet", "--faults", text_of(node.conditions)]
-        if node.name in self._hurt:
+        arguments.append("--quiet")
+        if node.is_damaged:
             arguments += ["--rebuild", str(seconds_since_1970())]
         return [*module_command(NODE_MODULE), *arguments]
 
@@ -140,16 +150,13 @@ class GossipRaft(System):
             witness=self._client_log.record_attempt,
             redirects=self._redirects,
         )
-        return SessionClient(session, node.workload, Consistency(self._options.reads))
+        return SessionClient(session, node.workload, self.reads)
 
     # --- observation -----------------------------------------------------------
 
     async def leader(self, nodes: Sequence[Node]) -> str | None:
         del nodes
         statuses = await self.control.statuses()
-        # Not in ``command``: a node listens a moment before it has made up for its loss, and may be
-        # killed in between.  The leader is looked for before every fault.
-        self._hurt -= statuses.keys()
         claims = [(s.term, node) for node, s in statuses.items() if s.role == "leader"]
         return max(claims)[1] if claims else None
 
@@ -158,49 +165,18 @@ class GossipRaft(System):
         statuses = await self.control.statuses()
         return {node: s.source for node, s in statuses.items() if s.source is not None}
 
-    async def disconnected(self, nodes: Sequence[Node]) -> str | None:
-        return disconnection(_names(nodes), await self.control.statuses())
+    async def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        names, statuses = _names(nodes), await self.control.statuses()
+        if (reason := disagreement(names, statuses)) is None:
+            return Settling(summary=rest(statuses[names[0]]))
+        disconnected = disconnection(names, statuses)
+        return Settling(reason=reason, disconnected=disconnected, waits=waits(names, statuses))
 
-    async def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        self._last_statuses = await self.control.statuses()
-        return disagreement(_names(nodes), self._last_statuses)
-
-    async def waits(self, nodes: Sequence[Node]) -> tuple[Wait, ...]:
-        return waits(_names(nodes), await self.control.statuses())
-
-    def summary(self, nodes: Sequence[Node]) -> str:
-        return rest(self._last_statuses[NodeId(nodes[0].name)])
-
-    # --- faults ----------------------------------------------------------------
-
-    async def impose(self, node: Node, failpoint: Failpoint) -> Evidence | None:
-        done = await tell(node.directory, Impose(failpoint))
-        if not isinstance(failpoint, Drifting):
-            return None
-        return Evidence(f"its clock is off by {done.clock_off_ns / 1e6:+,.0f} ms", effect=True)
-
-    async def lift(self, node: Node, failpoint: Failpoint) -> Evidence:
-        hindered = (await tell(node.directory, Lift(failpoint))).hindered
-        return Evidence(f"slowed or failed {hindered:,} file operations", effect=hindered > 0)
-
-    def damage(self, node: Node, how: Damage) -> Evidence:
-        match how:
-            case "tear":
-                return damage.tear_log(node.directory, self._damage_rng)
-            case "flip-bit":
-                self._hurt.add(node.name)
-                return damage.flip_bit(node.directory, self._damage_rng)
-            case "wipe":
-                self._hurt.add(node.name)
-                return damage.lose_disk(node.directory)
-            case _:
-                assert_never(how)
+    # --- membership ------------------------------------------------------------
 
     async def indispensable(self, node: Node, nodes: Sequence[Node]) -> str | None:
         del nodes
         return await self.control.obstacle(NodeId(node.name), stays=True)
-
-    # --- membership ------------------------------------------------------------
 
     async def remove_node(self, node: Node, nodes: Sequence[Node]) -> Evidence:
         del nodes

@@ -31,6 +31,7 @@ from hearsay.histories.op import Nanos, ProcessId
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import waits
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Leads, Occurrence, Restarts, Succession
 from hearsay.system_under_test.gossip_raft.core.client_session import (
@@ -87,7 +88,7 @@ class SimulatedRun:
         self._clients: dict[ProcessId, SimulatedClient] = {}
         self._nemesis = NemesisSteps(
             driver=driver,
-            system=cluster,
+            parts=Parts.of(cluster),
             schedule=schedule,
             rng=rng,
             now=lambda: self._now,

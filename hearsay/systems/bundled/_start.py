@@ -8,7 +8,7 @@ import json
 import socket
 from pathlib import Path
 
-from hearsay import Call, CompareAndSet, Node, Ok, Outcome, Read, System, Write
+from hearsay import Call, CompareAndSet, Defaults, Logs, Node, Ok, Outcome, Read, System, Write
 
 HERE = Path(__file__).resolve().parent
 
@@ -55,10 +55,10 @@ class MySystem(System):
     promises = "linearizable"
 
     # TODO: if your servers replicate, make this 3, once a single node works.
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     # A line in a node's log that matches one of these fails the run.
-    log_alarms = ("panic:",)
+    logs = Logs(alarms=("panic:",))
 
     # This is an option that you can set: hearsay run --system ... --set sync=yes
     sync: bool = False

@@ -10,29 +10,32 @@ import json
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from copy import copy
 from http.client import HTTPException
 from itertools import chain
 from shutil import rmtree
 from socket import create_connection
 from subprocess import check_output
-from typing import Any, Literal, Self
+from typing import Any, Literal
 
 from hearsay import (
     STEP_WORKLOADS,
     Acquire,
     Call,
+    Campaign,
     Failed,
+    Files,
+    Logs,
     Node,
     Ok,
     Outcome,
     Poll,
     Read,
+    Reconfigurable,
     Release,
+    Replicated,
     Send,
     Status,
     Step,
-    System,
     Txn,
     Write,
     fault,
@@ -238,13 +241,13 @@ def peer_url(node: Node, name: str) -> str:
     return f"http://{node.address_of(name, 'peer')}"
 
 
-class Etcd(System):
+class Etcd(Replicated, Reconfigurable):
     workloads: Sequence[Any] = (*STEP_WORKLOADS, "watch", "lock", "kafka")
     ports = ("client", "peer")
-    target_files = ("data/member/wal/*.wal",)
+    files = Files(targets=("data/member/wal/*.wal",))
     # A node that was just removed panics if it is asked for its status; it would exit anyway.
     # https://github.com/etcd-io/etcd/issues/21966
-    log_alarms = ("panic: (?!failed to find local ID)", "data corruption")
+    logs = Logs(alarms=("panic: (?!failed to find local ID)", "data corruption"))
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0
     fsync: bool = True
@@ -252,20 +255,16 @@ class Etcd(System):
     election_ms: int = 1000
     pre_vote: bool = False
 
-    variants = {"snapshot_count": (10,), "election_ms": (200,), "pre_vote": (True,)}
-    cluster_sizes: Sequence[int] = (3, 1, 5)
+    campaign = Campaign(
+        variants={"snapshot_count": (10,), "election_ms": (200,), "pre_vote": (True,)},
+        nodes=(3, 1, 5),
+    )
 
     rejoined = frozenset[str]()  # The nodes that have left the cluster, and were added again.
 
     @property
     def promises(self) -> str:
         return "linearizable" if self.reads == "linearizable" else "monotonic-reads"
-
-    def for_run(self, options: object) -> Self:
-        del options
-        run = copy(self)
-        run.rejoined = frozenset()
-        return run
 
     def describe_version(self) -> str:
         server = find_program("etcd", package="etcd-server")
@@ -293,9 +292,6 @@ class Etcd(System):
 
     def ready(self, node: Node) -> None:
         ask(node, "kv/range", {"key": encode("ready")})  # Only a node with a leader can answer.
-
-    def setup(self, nodes: Sequence[Node]) -> None:
-        """Create nothing; but so the list of members survives a power loss, even without fsync."""
 
     def status(self, node: Node) -> Status:
         with closing(Gateway(node)) as client:

@@ -5,12 +5,12 @@ time in etcd 3.4, run with --faults wall-clock.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 from typing import Any
 
-from hearsay import Anomaly, Call, History, Node, Ok, Op, Outcome, Workload
+from hearsay import Anomaly, Call, Defaults, History, Node, Ok, Op, Outcome, Workload
 from hearsay.systems.bundled import etcd
 
 SECOND = 1_000_000_000
@@ -101,11 +101,9 @@ class Client(etcd.Client):
 
 class EtcdLease(etcd.Etcd):
     workloads = (Leases(),)
-    default_nodes = 1
-    cluster_sizes = (1, 3)
-
-    def tolerates(self, kind: str) -> bool:
-        return kind != "clock"  # No lease survives a monotonic clock that runs at another rate.
+    defaults = Defaults(nodes=1)
+    # No lease survives a monotonic clock that runs at another rate.
+    campaign = replace(etcd.Etcd.campaign, nodes=(1, 3), tolerates=lambda kind: kind != "clock")
 
     def connect(self, node: Node) -> Client:
         return Client(node)

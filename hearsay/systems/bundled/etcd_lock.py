@@ -6,10 +6,11 @@ lost writes, run with --workload set-full --faults pause.  The setting fenced=ye
 the write of a client that has lost its lock.
 """
 
+from dataclasses import replace
 from time import sleep
 from typing import Any
 
-from hearsay import STEP_WORKLOADS, Call, Node, Outcome, Read
+from hearsay import STEP_WORKLOADS, Call, Defaults, Node, Outcome, Read
 from hearsay.systems.bundled import etcd
 
 WORK_S = 0.05
@@ -42,8 +43,8 @@ class Client(etcd.Client):
 
 class EtcdLock(etcd.Etcd):
     workloads = STEP_WORKLOADS
-    default_workload = "set-full"
-    cluster_sizes = (3,)
+    defaults = Defaults(workload="set-full")
+    campaign = replace(etcd.Etcd.campaign, nodes=(3,))
 
     lease: int = 2
     fenced: bool = False

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from hearsay import Node, fault, find_program
+from hearsay import Campaign, Clients, Defaults, Logs, Node, fault, find_program
 from hearsay.systems.bundled import mariadb
 from hearsay.systems.bundled.mariadb import ask
 
@@ -57,16 +57,20 @@ class Galera(mariadb.MariaDB):
     network = "hosts"
     # The first port says that a node has started, and clients get theirs only once it has joined.
     ports = {"group": 4567, "client": 3306}
-    refusals = (*mariadb.MariaDB.refusals, 1047)  # The node is not in the primary component.
-    log_alarms = (*mariadb.MariaDB.log_alarms, "Inconsistency detected")
-    restarts_after = (r"mariadbd: Terminated\.", "SST failed")  # A joiner has lost its donor.
-    default_workload = "set-full"  # It shows both stale reads and lost commits.
-    # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
-    default_options = {"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}}
+    # With 1047, the node is not in the primary component.
+    clients = Clients(refusals=(*mariadb.MariaDB.clients.refusals, 1047))
+    logs = Logs(
+        alarms=(*mariadb.MariaDB.logs.alarms, "Inconsistency detected"),
+        restarts_after=(r"mariadbd: Terminated\.", "SST failed"),  # A joiner has lost its donor.
+    )
+    defaults = Defaults(
+        workload="set-full",  # It shows both stale reads and lost commits.
+        # Each conflict between nodes makes them write their logs, which would hide a lazy flush.
+        options={"set-full": {"keys-active": 8, "concurrency-per-key-max": 1}},
+        nodes=3,
+    )
     start_timeout_s = 90  # One node after another gets its first copy of the data.
-    default_nodes = 3
-    cluster_sizes = (3, 5)
-    variants = {"gcache": ("128K",), "appliers": (4,)}
+    campaign = Campaign(nodes=(3, 5), variants={"gcache": ("128K",), "appliers": (4,)})
 
     snapshot_isolation: bool = True
     sync_wait: int = 1  # wsrep_sync_wait: with 1, a transaction waits until its node has caught up.
@@ -144,9 +148,6 @@ class Galera(mariadb.MariaDB):
 
     def ready(self, node: Node) -> bool:
         return wsrep_status(node, "ready") == "ON"
-
-    def setup(self, nodes: Sequence[Node]) -> None:
-        """Create nothing; but so the first copies, which rsync does not sync, count as durable."""
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         commits = {node.name: wsrep_status(node, "last_committed") for node in nodes}

@@ -17,8 +17,11 @@ from hearsay import (
     Add,
     Append,
     Call,
+    Campaign,
+    Clients,
     Commit,
     CompareAndSet,
+    Defaults,
     GenerateId,
     Increment,
     ListCommitted,
@@ -161,18 +164,27 @@ class Maelstrom(System):
         *("register", "cas-register", "read-modify-write", "causal", "echo", "unique-ids", *SETS),
         *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
     )
-    default_workload, default_faults, default_timeout_ms = "lin-kv", (), 5_000
-    default_options = {
-        "echo": {"payloads": "texts", "unanswered": "forbidden"},
-        "broadcast": {"calls-per-set": 1_000_000, "reads-percent": 50, "quiet-ms": 10_000},
-        **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
-        # A client crashes after 25 calls, and a new one resumes from the committed offsets.
-        "kafka": {"offsets": "committed", "reconnect-ops": 25, "quiet-ms": 10_000},
-        "append": {"demands": "sanity"},
-        "wr": {"demands": "sanity"},
-    }
-    cluster_sizes = (5,)
-    refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
+    defaults = Defaults(
+        workload="lin-kv",
+        faults=(),
+        timeout_ms=5_000,
+        options={
+            "echo": {"payloads": "texts", "unanswered": "forbidden"},
+            "broadcast": {"calls-per-set": 1_000_000, "reads-percent": 50, "quiet-ms": 10_000},
+            **dict.fromkeys(("set", "set-full", "counter"), ONE_OBJECT),
+            # A client crashes after 25 calls, and a new one resumes from the committed offsets.
+            "kafka": {"offsets": "committed", "reconnect-ops": 25, "quiet-ms": 10_000},
+            "append": {"demands": "sanity"},
+            "wr": {"demands": "sanity"},
+        },
+    )
+    # Nodes store nothing.
+    campaign = Campaign(
+        nodes=(5,), tolerates=lambda kind: kind in ("partition", "flapping", "slow", "latency")
+    )
+    # Other errors are indeterminate.
+    clients = Clients(refusals=(1, 10, 11, 12, 14, 20, 21, 22, 30))
+
     bin: str = ""
     latency: int = option(0, "mean milliseconds that a message between servers takes")
     latency_dist: Literal["constant", "uniform", "exponential"] = "constant"
@@ -184,11 +196,8 @@ class Maelstrom(System):
             latency_ms=self.latency, distribution=self.latency_dist, topology=self.topology
         )
 
-    def tolerates(self, kind: str) -> bool:
-        return kind in ("partition", "flapping", "slow", "latency")  # Nodes store nothing.
-
     def for_run(self, options: Any) -> System:
-        for name, value in self.default_options.get(options.workload, {}).items():
+        for name, value in self.defaults.options.get(options.workload, {}).items():
             is_fixed = name in (*ONE_OBJECT, "calls-per-set")
             if is_fixed and options.workload_options.get(name, value) != value:
                 raise ValueError(f"nodes have only one set or counter; leave out --option {name}")

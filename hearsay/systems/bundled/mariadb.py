@@ -8,7 +8,7 @@ read from snapshots.  It really is so with the setting snapshot_isolation=yes, a
 isolation=serializable MariaDB is serializable.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from subprocess import check_output
 from typing import Any, Literal
 
@@ -17,6 +17,11 @@ import pymysql
 from hearsay import (
     STEP_WORKLOADS,
     Call,
+    Campaign,
+    Clients,
+    Defaults,
+    Files,
+    Logs,
     Node,
     Outcome,
     Read,
@@ -100,12 +105,12 @@ class Client:
 
 class MariaDB(System):
     user = "mysql"  # MariaDB refuses to run as root.
-    target_files = ("data/ib_logfile0",)
-    log_alarms: Sequence[str] = ("Assertion .* failed", r"\[ERROR\] .* got signal")
+    files = Files(targets=("data/ib_logfile0",))
+    logs = Logs(alarms=("Assertion .* failed", r"\[ERROR\] .* got signal"))
     # Write conflicts, lock time-outs and deadlocks: none of these transactions commits.
-    refusals: Sequence[int] = (1020, 1205, 1213)
-    default_nodes = 1
-    variants: Mapping[str, Sequence[object]] = {"isolation": ("serializable",)}
+    clients = Clients(refusals=(1020, 1205, 1213))
+    defaults = Defaults(nodes=1)
+    campaign = Campaign(variants={"isolation": ("serializable",)})
 
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
     snapshot_isolation: bool = False  # innodb_snapshot_isolation; on by default from 11.6.2.

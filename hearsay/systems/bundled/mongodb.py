@@ -21,16 +21,22 @@ from pymongo.read_concern import ReadConcern
 
 from hearsay import (
     Call,
+    Campaign,
+    Clients,
     CompareAndSet,
+    Defaults,
     Failed,
+    Files,
     LogEntry,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Reconfigurable,
+    Replicated,
     Status,
     Step,
-    System,
     Txn,
     Write,
     fault,
@@ -108,19 +114,21 @@ class Client:
         self.mongo.close()
 
 
-class MongoDB(System):
+class MongoDB(Replicated, Reconfigurable):
     network = "hosts"
     ports = {"client": 27017}
-    smart_clients = True
+    clients = Clients(
+        smart=True,
+        refusals=(ServerSelectionTimeoutError,),  # No primary was found, so nothing was sent.
+    )
     outlives_removal = True
-    default_timeout_ms = 2000
+    defaults = Defaults(timeout_ms=2000)
     workloads = ("register", "set-full", "append", "wr", "set")
-    cluster_sizes = (3, 5)
-    variants = {"election_ms": (500, 2000)}
+    campaign = Campaign(nodes=(3, 5), variants={"election_ms": (500, 2000)})
     promises = "strong-snapshot-isolation"  # For a single document, that is linearizability.
-    refusals = (ServerSelectionTimeoutError,)  # No primary was found, so nothing was sent.
-    target_files = ("journal/WiredTigerLog.*",)
-    log_alarms = ('"s":"F"', r"^\S+ F ")  # The severity "fatal", since and before version 4.4.
+    files = Files(targets=("journal/WiredTigerLog.*",))
+    # The severity "fatal", since and before version 4.4.
+    logs = Logs(alarms=('"s":"F"', r"^\S+ F "))
 
     w: str = "majority"
     reads: Literal["linearizable", "majority", "local"] = "linearizable"

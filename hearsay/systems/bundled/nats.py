@@ -25,13 +25,17 @@ from hearsay import (
     Add,
     Append,
     Call,
+    Campaign,
+    Clients,
     CompareAndSet,
+    Files,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Replicated,
     Status,
-    System,
     Write,
     fault,
     find_program,
@@ -148,15 +152,18 @@ def count_replicas(node: Node) -> int:
     return min(3, len(node.members))
 
 
-class Nats(System):
+class Nats(Replicated):
     ports = ("client", "route", "monitor")
     workloads = ("set-full", "list", "register")
     promises = "linearizable"
-    refusals = (NoStreamResponseError, WRONG_LAST_SEQUENCE)  # The first: nobody got the message.
-    files = ("jetstream/**/*",)
-    target_files = ("jetstream/**/*.blk",)  # The messages of the stream, and the logs of Raft.
-    log_alarms = ("panic:", "fatal error:")
-    cluster_sizes = (3, 1, 5)
+    # The first: nobody got the message.
+    clients = Clients(refusals=(NoStreamResponseError, WRONG_LAST_SEQUENCE))
+    files = Files(
+        durable=("jetstream/**/*",),
+        targets=("jetstream/**/*.blk",),  # The messages of the stream, and the logs of Raft.
+    )
+    logs = Logs(alarms=("panic:", "fatal error:"))
+    campaign = Campaign(nodes=(3, 1, 5))
     sync: str = "always"  # Or an interval, such as "2m".  NATS 2.9 has no such setting.
 
     def describe_version(self) -> str:

@@ -21,11 +21,16 @@ import psycopg
 from hearsay import (
     STEP_WORKLOADS,
     Call,
+    Campaign,
+    Clients,
+    Defaults,
+    Files,
+    Logs,
     Node,
     Outcome,
     Read,
+    Replicated,
     Step,
-    System,
     Txn,
     Write,
     fault,
@@ -104,15 +109,14 @@ class Client:
         self.reading.close()
 
 
-class Postgres(System):
+class Postgres(Replicated):
     user = "postgres"  # PostgreSQL refuses to run as root.
-    target_files = ("data/pg_wal/*",)
-    log_alarms = ("PANIC:",)
+    files = Files(targets=("data/pg_wal/*",))
+    logs = Logs(alarms=("PANIC:",))
     # Serialization failures and deadlocks were rolled back.
-    refusals: Sequence[str | type[Exception]] = ("40001", "40P01")
-    default_nodes = 1
-    cluster_sizes: Sequence[int] = (1, 2)
-    variants = {"isolation": ("repeatable-read",)}
+    clients = Clients(refusals=("40001", "40P01"))
+    defaults = Defaults(nodes=1)
+    campaign = Campaign(nodes=(1, 2), variants={"isolation": ("repeatable-read",)})
 
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"

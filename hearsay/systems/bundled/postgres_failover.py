@@ -10,11 +10,12 @@ one failover in a run, as nobody makes a new replica.
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from threading import Event, Thread
 
 import psycopg
 
-from hearsay import Call, Node, Outcome
+from hearsay import Call, Clients, Defaults, Node, Outcome
 from hearsay.systems.bundled import postgres
 
 HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
@@ -48,9 +49,9 @@ class Client(postgres.Client):
 
 
 class PostgresWithFailover(postgres.Postgres):
-    refusals = (*postgres.Postgres.refusals, Deposed)
-    default_nodes = 2
-    cluster_sizes = (2,)
+    clients = Clients(refusals=(*postgres.Postgres.clients.refusals, Deposed))
+    defaults = Defaults(nodes=2)
+    campaign = replace(postgres.Postgres.campaign, nodes=(2,))
 
     synchronous: bool = False
 

@@ -35,15 +35,20 @@ from pysyncobj.version import VERSION
 
 from hearsay import (
     Call,
+    Campaign,
+    Clients,
     Failed,
+    Files,
     Indeterminate,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Reconfigurable,
+    Replicated,
     Status,
     Step,
-    System,
     Write,
     fault,
     in_steps,
@@ -170,19 +175,17 @@ def address(node: Node) -> str:
     return node.address_of(node.name, "peer")
 
 
-class PySyncObj(System):
+class PySyncObj(Replicated, Reconfigurable):
     ports = ("client", "peer")
     workloads = ("list", "register", "append", "set-full", "counter")
     promises = "linearizable"
-    interleaves_transactions = False
-    files = ("journal*", "dump*")
-    log_alarms = ("failed _onTick", "failed to load full dump")
-    cluster_sizes = (3, 5)
-    variants = {"compaction": (10, 100)}
+    clients = Clients(interleaves_transactions=False)
+    files = Files(durable=("journal*", "dump*"))
+    logs = Logs(alarms=("failed _onTick", "failed to load full dump"))
+    campaign = Campaign(
+        nodes=(3, 5), variants={"compaction": (10, 100)}, tolerates=lambda kind: kind != "power"
+    )
     compaction: int = 5000  # A node takes a snapshot when its log has more entries than this.
-
-    def tolerates(self, kind: str) -> bool:
-        return kind != "power"
 
     def describe_version(self) -> str:
         return str(VERSION)

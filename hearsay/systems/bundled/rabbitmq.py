@@ -14,7 +14,24 @@ from typing import Literal
 from pika import BasicProperties, BlockingConnection, ConnectionParameters, DeliveryMode
 from pika.exceptions import AMQPError, UnroutableError
 
-from hearsay import Call, Dequeue, Enqueue, Failed, Node, Ok, Outcome, Status, System, find_program
+from hearsay import (
+    Call,
+    Campaign,
+    Clients,
+    Defaults,
+    Dequeue,
+    Enqueue,
+    Failed,
+    Files,
+    Logs,
+    Node,
+    Ok,
+    Outcome,
+    Reconfigurable,
+    Replicated,
+    Status,
+    find_program,
+)
 
 COOKIE = "hearsay"
 QUEUE = "k0"  # The workload's first key.  Each queue has a leader of its own; faults aim at this.
@@ -91,17 +108,19 @@ def evaluate(node: Node, expression: str, seconds: int = 2) -> str:
     return answer.removeprefix("{ok, ").removesuffix("}")
 
 
-class RabbitMQ(System):
+class RabbitMQ(Replicated, Reconfigurable):
     network = "hosts"  # Erlang finds a node by its host name, through that host's own epmd.
     # A node has started when its first port is open.  The broker follows its VM by many seconds.
     ports = {"erlang": 25672, "amqp": 5672}
     start_timeout_s = 90
     workloads = ("total-queue",)
-    default_options = {"total-queue": {"duplicates": "allowed"}}
-    refusals = (UnroutableError,)
-    target_files = ("data/**/*.wal",)
-    log_events = ("candidate -> leader", "granting vote", "snapshot", "Promoting", "Synchronising")
-    variants = {"wal_bytes": (20_000,)}
+    defaults = Defaults(options={"total-queue": {"duplicates": "allowed"}})
+    clients = Clients(refusals=(UnroutableError,))
+    files = Files(targets=("data/**/*.wal",))
+    logs = Logs(
+        events=("candidate -> leader", "granting vote", "snapshot", "Promoting", "Synchronising")
+    )
+    campaign = Campaign(variants={"wal_bytes": (20_000,)})
     queues: Literal["quorum", "mirrored"] = "quorum"
     partitions: Literal["pause_minority", "autoheal", "ignore"] = "pause_minority"
     wal_bytes: int = 16_000_000

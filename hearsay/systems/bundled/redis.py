@@ -18,13 +18,17 @@ from hearsay import (
     Add,
     Append,
     Call,
+    Campaign,
+    Clients,
     CompareAndSet,
+    Files,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Replicated,
     Status,
-    System,
     Txn,
     Write,
     fault,
@@ -85,15 +89,16 @@ def numbers(answer: Any) -> Any:
     return None if answer is None else int(answer)
 
 
-class RedisWithSentinel(System):
+class RedisWithSentinel(Replicated):
     workloads = [name for name in STEP_WORKLOADS if name not in ("counter", "monotonic", "bank")]
     ports = ("redis", "sentinel")
-    cluster_sizes = (3, 1)
-    variants = {"rewrite_bytes": (4096,)}
+    campaign = Campaign(nodes=(3, 1), variants={"rewrite_bytes": (4096,)})
     promises = "linearizable"  # Redis does not promise it; this shows what a failover can lose.
-    refusals = (redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
-    target_files = ("appendonlydir/*.aof",)
-    log_alarms = ("BUG REPORT START",)
+    clients = Clients(
+        refusals=(redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
+    )
+    files = Files(targets=("appendonlydir/*.aof",))
+    logs = Logs(alarms=("BUG REPORT START",))
 
     copies: int = 0
     appendfsync: Literal["always", "everysec", "no"] = "always"

@@ -20,13 +20,18 @@ from hearsay import (
     Add,
     Append,
     Call,
+    Campaign,
+    Clients,
     CompareAndSet,
+    Defaults,
+    Files,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Replicated,
     Status,
-    System,
     Write,
     fault,
     find_program,
@@ -101,19 +106,16 @@ def numbers(answer: Any) -> Any:
     return None if answer is None else int(answer)
 
 
-class Cluster(System):
+class Cluster(Replicated):
     network = "hosts"
     ports = {"client": PORT}
-    smart_clients = True
+    clients = Clients(smart=True, refusals=(ClusterDownError,))
     workloads = ("register", "set-full", "set")
-    default_nodes = 2 * SHARDS
-    default_timeout_ms = 2500
-    cluster_sizes = (2 * SHARDS, SHARDS)
-    variants = {"rewrite_bytes": (4096,)}
+    defaults = Defaults(nodes=2 * SHARDS, timeout_ms=2500)
+    campaign = Campaign(nodes=(2 * SHARDS, SHARDS), variants={"rewrite_bytes": (4096,)})
     promises = "linearizable"  # Valkey does not promise it; this shows what a failover can lose.
-    refusals = (ClusterDownError,)
-    target_files = ("appendonlydir/*.aof",)
-    log_alarms = ("BUG REPORT START",)
+    files = Files(targets=("appendonlydir/*.aof",))
+    logs = Logs(alarms=("BUG REPORT START",))
 
     flavor: Literal["valkey", "redis"] = "valkey"
     failover: Literal["manual", "automatic"] = "manual"

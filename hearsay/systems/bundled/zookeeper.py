@@ -20,14 +20,19 @@ from kazoo.handlers.threading import KazooTimeoutError
 from hearsay import (
     Add,
     Call,
+    Campaign,
+    Clients,
     CompareAndSet,
     Failed,
+    Files,
+    Logs,
     Node,
     Ok,
     Outcome,
     Read,
+    Reconfigurable,
+    Replicated,
     Status,
-    System,
     Write,
     find_program,
 )
@@ -123,16 +128,17 @@ def reconfigure(nodes: Sequence[Node], joining: str | None, leaving: str | None)
     raise ConnectionError("no node confirmed the change")
 
 
-class ZooKeeper(System):
+class ZooKeeper(Replicated, Reconfigurable):
     network = "hosts"  # The members replicate their own list, so each must listen where it says.
     ports = {"client": 2181, "quorum": 2888, "election": 3888}
     workloads = ("set-full", "register", "cas-register", "set")
-    refusals = (BadVersionError, NodeExistsError, NoNodeError)
-    target_files = ("version-2/log.*",)
-    log_events = ("LEADING", "FOLLOWING", "Getting a", "Truncating", "NEWLEADER", "Snapshotting")
-    log_alarms = ("Digests are not matching",)
-    variants = {"snap_count": (10, 200)}
-    cluster_sizes = (5,)
+    clients = Clients(refusals=(BadVersionError, NodeExistsError, NoNodeError))
+    files = Files(targets=("version-2/log.*",))
+    logs = Logs(
+        events=("LEADING", "FOLLOWING", "Getting a", "Truncating", "NEWLEADER", "Snapshotting"),
+        alarms=("Digests are not matching",),
+    )
+    campaign = Campaign(variants={"snap_count": (10, 200)}, nodes=(5,))
     reads: Literal["after-write", "after-sync", "local"] = "after-write"
     snap_count: int = 100_000
     fsync: bool = True

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting
+from hearsay.system_under_test.names import NodeId
 from hearsay.systems.faults.deadlines import Deadlines
 from hearsay.systems.faults.deviation import ActiveCondition, Deviation
 from hearsay.systems.faults.leased_time import LeasedTime
+from hearsay.systems.interface.node import Node
 from hearsay.systems.supervisor.handler import Handler
 from hearsay.wall_clock import loop_deadline, monotonic_ns, pause
 
@@ -17,6 +21,28 @@ READING_MAX_S: Final = 1.0
 """The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""
 
 _POLL_INTERVAL_S: Final = 0.05
+
+
+class Clocks:
+    """The ``ClockControl`` of a live run in which the ``planned`` faults may be injected."""
+
+    def __init__(self, names: Iterable[NodeId], planned: Iterable[Fault]) -> None:
+        conditions = [fault.condition() for fault in planned if isinstance(fault, ClockFault)]
+        self._clocks = {name: NodeClock(name, conditions) for name in names if conditions}
+
+    def handlers(self, node: Node) -> Sequence[Handler]:
+        return self._clocks[NodeId(node.name)].handlers if self._clocks else ()
+
+    async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        await self._clocks[node].impose(condition)
+        return Evidence()
+
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        return await self._clocks[node].lift(condition)
+
+    async def heal_clock(self, node: NodeId) -> None:
+        if self._clocks:
+            await self._clocks[node].heal()
 
 
 class NodeClock:

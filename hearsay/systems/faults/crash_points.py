@@ -18,7 +18,7 @@ from hearsay.nemesis.globs import anywhere, matches
 from hearsay.system_under_test.control import Evidence, Moment
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.faults.globs import name_in
+from hearsay.systems.faults.named_files import name_in
 from hearsay.systems.faults.power.survivors import SECTOR
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import traps_of

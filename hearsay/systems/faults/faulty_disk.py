@@ -14,7 +14,7 @@ from typing import Final, assert_never
 
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
-from hearsay.systems.faults.globs import name_in
+from hearsay.systems.faults.named_files import name_in
 from hearsay.systems.logs import LoggedLine
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of

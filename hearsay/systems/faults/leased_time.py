@@ -39,7 +39,6 @@ from hearsay.systems.faults.vdso import (
     UnknownLayout,
     plan_patch,
 )
-from hearsay.systems.means import Means
 from hearsay.systems.supervisor import trial
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
@@ -173,9 +172,6 @@ def vdso_obstacle() -> str | None:
             " option proc_mem.force_override=always"
         )
     return trial.obstacle()
-
-
-CLOCK_MEANS: Final = Means("a patch in the vDSO", lambda _: vdso_obstacle())
 
 
 def _apply(patch: Sequence[Edit], call: SystemCall) -> None:

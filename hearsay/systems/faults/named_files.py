@@ -1,6 +1,6 @@
 """Damage the data files of a user's node while the node is not running.
 
-The globs in ``System.files`` select the files. Hearsay does not know what they contain, so it
+The globs in ``Files.targets`` select the files. Hearsay does not know what they contain, so it
 causes only damage that every storage engine must expect from a disk.
 """
 
@@ -10,7 +10,7 @@ import os
 import random
 import shutil
 import stat
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -19,9 +19,8 @@ from typing import Final
 from hearsay.nemesis.globs import anywhere
 from hearsay.system_under_test.control import Evidence
 from hearsay.systems.faults.originals import Originals, Overwrite, own_files
+from hearsay.systems.interface.node import RECORDS
 
-OUTPUT: Final = "server.log"
-"""The file in a node's directory that receives the node's output."""
 BLOCK: Final = 1 << 12
 """The bytes in a block of a disk."""
 CHUNK: Final = 1 << 16
@@ -39,13 +38,19 @@ NAMED_MAX: Final = 3
 class NamedFiles:
     """The files of one node that hold its durable data."""
 
-    def __init__(self, directory: Path, patterns: Sequence[str]) -> None:
-        """Select the node's data files by the globs ``patterns``, relative to ``directory``."""
+    def __init__(
+        self,
+        directory: Path,
+        patterns: Sequence[str],
+        last_write: Callable[[Path], int] | None = None,
+    ) -> None:
+        """Select the data files in ``directory`` by ``patterns``; see ``Files.last_write``."""
+        self._last_write = last_write
         self._directory = directory.resolve()
         self.patterns: Final = tuple(patterns)
         self._before: dict[Path, int] = {}
         self._modified: dict[Path, int] = {}
-        self.originals: Final = Originals(self._directory, (OUTPUT,))
+        self.originals: Final = Originals(self._directory, RECORDS)
 
     def begin(self) -> None:
         """Record each file's data size, to recognize new data later; call before clients start."""
@@ -125,7 +130,9 @@ class NamedFiles:
         patterns = (anywhere(glob),) if glob else self.patterns
         below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
         matching = {path for each in below for path in self._directory.glob(each)}
-        node_files = matching & own_files(self._directory) - {self._directory / OUTPUT}
+        node_files = matching & own_files(self._directory) - {
+            self._directory / name for name in RECORDS
+        }
         return sorted(filter(_size, node_files))
 
     def _written(self, glob: str) -> dict[Path, range]:
@@ -152,7 +159,11 @@ class NamedFiles:
         written = self._written(glob)
         for path in rng.sample(list(written), len(written)):
             span = written[path]
-            if span := span[: -min(SPARED, len(span) // 2 + 1)]:
+            if self._last_write is None:
+                span = span[: -min(SPARED, len(span) // 2 + 1)]
+            else:
+                span = range(min(span.stop, self._last_write(path)))
+            if span:
                 for start in (rng.choice(span), span.start):
                     if (offset := _first_data(path, start, span.stop)) is not None:
                         return path, offset, span.stop
@@ -168,6 +179,18 @@ class NamedFiles:
             f" matches {patterns} (links and mounts are not followed)",
             effect=False,
         )
+
+
+def name_in(directory: Path, path: str) -> str | None:
+    """Return ``path`` relative to a node's ``directory``, or "." for the directory itself.
+
+    Return ``None`` for a path outside it, and for the ``RECORDS``, which are Hearsay's.
+    """
+    prefix = f"{directory}/"
+    if not f"{path}/".startswith(prefix):
+        return None
+    name = path[len(prefix) :] or "."
+    return None if name in RECORDS else name
 
 
 def _size(path: Path) -> int:

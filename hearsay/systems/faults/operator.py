@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
-from abc import abstractmethod
-from collections.abc import AsyncGenerator, Callable, Collection, Generator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
@@ -14,10 +11,11 @@ from hearsay.mistakes import Raised, defined_at
 from hearsay.nemesis.errors import Missed
 from hearsay.system_under_test.control import Evidence, together
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.guarded import ORDER_MAX_S, GuardedSystem
+from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.guarded import ORDER_MAX_S, about
 from hearsay.systems.interface.fault import fault_methods
-from hearsay.systems.interface.node import Node
-from hearsay.systems.member import Member
+from hearsay.systems.nodes import Attachment, Nodes
 from hearsay.systems.user_code import UserThread
 from hearsay.wall_clock import loop_deadline, pause
 
@@ -39,33 +37,27 @@ class _Held:
     thread: UserThread
 
 
-class Operator:
-    """A base class that implements ``Customized``, ``Reconfigurable`` and ``Transferable``."""
+class Operator(Attachment):
+    """The ``OwnFaults`` and the ``MemberControl`` of a live run.
 
-    guarded: GuardedSystem
-    _members: dict[NodeId, Member]
+    Attributes:
+        removed: The nodes that may be out of the cluster, and whether they certainly are.
+    """
 
-    def __init__(self) -> None:
+    def __init__(self, nodes: Nodes) -> None:
+        self.removed: Final[dict[str, bool]] = {}
+        self._nodes = nodes
+        self._guarded = nodes.guarded
         self._held: dict[tuple[str, NodeId], _Held] = {}
-        self._removed: dict[str, bool] = {}
-        """The nodes that may be out of the cluster, and whether they certainly are."""
         self._departed: set[str] = set()
-        """Those of them whose processes have exited."""
-
-    @abstractmethod
-    async def start(self, *nodes: NodeId) -> None: ...
-
-    @property
-    @abstractmethod
-    def _direct(self) -> tuple[Node, ...]: ...
 
     # --- the system's own faults -----------------------------------------------
 
     async def begin_fault(self, name: str, node: NodeId) -> Evidence:
         if (name, node) in self._held:  # The inner one would restore the outer one's damage.
             raise Missed(f"{node} suffers {name} already")
-        own = fault_methods(self.guarded.system)[name]
-        answer = await self._call(own.method, own.method, *self._arguments(own.method, node))
+        own = fault_methods(self._guarded.system)[name]
+        answer = await self._call(own.method, own.method, *self._about(own.method, node))
         if isinstance(answer, Generator | AsyncGenerator):
             # It is held from now on, so that it is undone even if the run ends before it yields.
             self._held[name, node] = held = _Held(own.method, answer, UserThread())
@@ -79,7 +71,7 @@ class Operator:
     async def end_fault(self, name: str, nodes: Sequence[NodeId]) -> Evidence:
         said, misses = [], []
         for node in (node for node in nodes if (name, node) in self._held):
-            if not self._members[node].is_awake:  # A generator has only one try.
+            if not self._nodes.is_awake(node):  # A generator has only one try.
                 misses.append(f"{node} is out of action, so {name} is undone at the end")
                 continue
             try:
@@ -117,51 +109,63 @@ class Operator:
     # --- membership ------------------------------------------------------------
 
     async def remove(self, node: NodeId) -> Evidence:
-        out = [other for other, is_certain in self._removed.items() if is_certain]
-        if node in out or len(out) == len(self._members) - 1:
+        out = [other for other, is_certain in self.removed.items() if is_certain]
+        if node in out or len(out) == len(self._nodes.all) - 1:
             raise Missed(f"{node} is {'removed already' if node in out else 'the last member'}")
-        self._removed[node] = False  # A request whose answer is lost may still be carried out.
-        did = await self._order(self.guarded.system.remove_node, node, f"{node} was removed")
-        self._removed[node] = bool(did.effect)
+        self.removed[node] = False  # A request whose answer is lost may still be carried out.
+        did = await self._order("remove_node", node, f"{node} was removed")
+        self.removed[node] = bool(did.effect)
         return did
 
     async def readmit(self, nodes: Collection[NodeId]) -> str:
         said = []
         over = loop_deadline(READMISSION_MAX_S)
-        for node in (node for node in nodes if node in self._removed):
+        for node in (node for node in nodes if node in self.removed):
             while True:
-                did = await self._order(self.guarded.system.add_node, node, f"{node} was added")
-                if did.effect or not self._removed[node] or over() or self.guarded.wrong:
+                did = await self._order("add_node", node, f"{node} was added")
+                if did.effect or not self.removed[node] or over() or self._guarded.wrong:
                     break
                 await pause(_RETRY_INTERVAL_S)
             said.append(did.words)
             if did.effect:
-                del self._removed[node]
+                del self.removed[node]
                 if node in self._departed:
                     self._departed.remove(node)
-                    await self.start(node)
+                    self._nodes.holds.lift(self, node)
+                    await self._nodes.start(node)
         return "; ".join(said)
 
-    def _has_departed(self, node: str) -> bool:
-        """Return whether the exit of ``node`` is due to its removal, and so is no crash."""
-        if node not in self._removed or self.guarded.system.outlives_removal:
+    async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
+        try:
+            await start()
+        except ProcessFailed:
+            if not self._departs(node):
+                raise
+
+    def explains(self, death: Death) -> bool:
+        return self._departs(death.name)
+
+    def _departs(self, node: str) -> bool:
+        """Return whether ``node`` may exit because it was removed; it then stays down."""
+        if node not in self.removed or getattr(self._guarded.system, "outlives_removal", False):
             return False
         self._departed.add(node)
+        self._nodes.holds.add(self, node)
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:
-        method = self.guarded.system.transfer_leadership
-        return await self._order(method, target, "leadership was handed over")
+        return await self._order("transfer_leadership", target, "leadership was handed over")
 
-    async def _undo_methods(self) -> None:
+    async def close(self) -> None:
         """Undo what is still active because the run has ended before it could heal."""
         await self.end_faults()
-        for node in tuple(self._removed):
-            await self._order(self.guarded.system.add_node, NodeId(node), "")
+        for node in tuple(self.removed):
+            await self._order("add_node", NodeId(node), "")
 
-    async def _order(self, method: Callable[..., Any], node: NodeId, success: str) -> Evidence:
+    async def _order(self, name: str, node: NodeId, success: str) -> Evidence:
+        method = self._guarded.method(name)
         try:
-            answer = await self._call(method, method, *self._arguments(method, node))
+            answer = await self._call(method, method, *self._about(method, node))
         except Missed as miss:
             return Evidence(str(miss), effect=False)
         if isinstance(answer, Evidence):
@@ -170,13 +174,8 @@ class Operator:
 
     # --- running the methods ---------------------------------------------------
 
-    def _arguments(self, method: Callable[..., Any], node: NodeId) -> tuple[object, ...]:
-        """Return the node, and also all nodes if ``method`` needs a second argument."""
-        alone = (self._members[node].node,)
-        with suppress(TypeError):
-            inspect.signature(method).bind(*alone)
-            return alone
-        return *alone, self._direct
+    def _about(self, method: Callable[..., Any], node: NodeId) -> tuple[object, ...]:
+        return about(method, self._nodes[node], self._nodes.all)
 
     async def _call(
         self,
@@ -192,13 +191,13 @@ class Operator:
         """
         try:
             async with asyncio.timeout(ORDER_MAX_S):
-                return await self.guarded.run(function, *arguments, thread=thread)
+                return await self._guarded.run(function, *arguments, thread=thread)
         except TimeoutError as error:
             late = f"it did not return within {ORDER_MAX_S:g} s; give its requests a time limit"
             raise self._mistake(method, late) from error
         except Raised as error:
             if error.is_mistake:
-                self.guarded.blame_fault(f"{method.__name__}(): {error}")
+                self._guarded.blame_fault(f"{method.__name__}(): {error}")
             raise Missed(f"{method.__name__}(): {error}") from error
 
     def _text(self, method: Callable[..., Any], answer: object) -> str:
@@ -208,7 +207,7 @@ class Operator:
 
     def _mistake(self, method: Callable[..., Any], problem: str) -> Missed:
         said = f"{method.__name__}(): {problem} ({defined_at(method)})"
-        self.guarded.blame_fault(said)
+        self._guarded.blame_fault(said)
         return Missed(said)
 
 

@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from hearsay.system_under_test.names import PPM
+from hearsay.system_under_test.processes.linux import TRUE_TIME
 from hearsay.systems.supervisor.executable import sections, segments, string_at
 
 STUB: Final = bytes.fromhex(
@@ -31,7 +32,7 @@ STUB: Final = bytes.fromhex(
     "31d2b900ca9a3b48f7f1c3cccccccccc"
 )
 """The machine code of ``vdso.s``."""
-ASK: Final = 0x48534159
+ASK: Final = TRUE_TIME
 """The stub calls ``arch_prctl(ASK, address of its lease)`` when its lease has run out."""
 CLOCKS: Final = range(12)
 """The numbers of the kernel's clocks, from CLOCK_REALTIME to CLOCK_TAI."""

@@ -22,8 +22,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.nemesis.proxy.connection import Address
-from hearsay.nemesis.switch.control import Port, Switch, cannot_switch, tap
-from hearsay.system_under_test.conditions import Condition
+from hearsay.nemesis.switch.control import Port, Switch, tap
 from hearsay.system_under_test.control import CLIENTS
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.hosts import netlink
@@ -84,9 +83,6 @@ class Hosts:
             netlink.add_address(_INTERFACE, address, SUBNET.prefixlen)
             netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
         return port
-
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        return cannot_switch(condition)
 
     def host(self, name: str) -> Host:
         return self._hosts[name]

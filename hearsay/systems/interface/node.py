@@ -8,11 +8,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeVar
 
-from hearsay.system_under_test.machine import MachineCondition
 from hearsay.system_under_test.processes.owner import as_user
 from hearsay.system_under_test.processes.ports import LOOPBACK
 
 Value = TypeVar("Value")
+
+OUTPUT: Final = "server.log"
+"""The file in a node's directory that receives the node's output."""
+RECORDS: Final = (OUTPUT, "trace.jsonl")
+"""The files in a node's directory that Hearsay reads after the run; no fault touches them."""
 
 _LINES_MAX: Final = 5
 
@@ -38,7 +42,7 @@ class Node:
             file is outside ``directory``, and no fault touches it.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
         prefix: The prefix of every key in this run if your system is already running
-            (``System.address``); otherwise "".
+            (``Controlled.address``); otherwise "".
         workload: The name of the run's workload: "register".
         role: Its role, one of ``System.roles``; "" if the system has none.
         roles: The names of the nodes of each role: ``node.roles["shard"] == ("n1", "n2")``.
@@ -47,8 +51,9 @@ class Node:
             fault has deleted the node's directory.
         wipes: How often that has happened.  A node that lost its disk may have to join the cluster
             in another way than at the beginning.
+        is_damaged: True once a fault has damaged or deleted its files.  An operator might then
+            start it with other options, so that it fetches its data from the others.
         process: In ``System.connect``, the number of the process that needs the client.
-        conditions: In ``System.command``, those of ``System.failpoints`` that hold from the start.
     """
 
     name: str
@@ -64,8 +69,8 @@ class Node:
     roles: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     starts: int = field(default=0, compare=False)
     wipes: int = field(default=0, compare=False)
+    is_damaged: bool = field(default=False, compare=False)
     process: int | None = None
-    conditions: tuple[MachineCondition, ...] = ()
 
     @property
     def trace(self) -> Path:

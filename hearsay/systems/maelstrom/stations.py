@@ -3,33 +3,35 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from collections.abc import AsyncIterator, Sequence
+from contextlib import ExitStack, asynccontextmanager, closing
 from pathlib import Path
 from typing import Any, Final
 
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.nemesis.proxy.connection import Address
 from hearsay.system_under_test.conditions import (
-    Condition,
     Crowded,
     HalfOpen,
     Refusing,
     RpcFault,
     SlowClose,
 )
+from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.systems.interface.maelstrom import MaelstromNetwork
 from hearsay.systems.interface.node import Node
 from hearsay.systems.maelstrom.router import Router
 from hearsay.systems.maelstrom.station import Station
+from hearsay.systems.nodes import Attachment, Launch
 from hearsay.wall_clock import RunClock
 
 NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault)
 NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
 
 
-class Stations:
+class Stations(Attachment):
     """A ``Network`` in which the stdin and stdout of every node lead to one router."""
 
     def __init__(
@@ -58,8 +60,10 @@ class Stations:
                 self.by_node[node] = opened.enter_context(closing(station))
             self._opened = opened.pop_all()
 
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        return f"the system {NO_CONNECTIONS}" if isinstance(condition, NEED_CONNECTIONS) else None
+    @asynccontextmanager
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+        with self.by_node[node].pipes(process) as pipes:
+            yield Launch(("--pipes", *map(str, pipes)), pipes)
 
     def host(self, name: str) -> None:
         del name

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import os
 import select
 import socket
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hearsay.system_under_test.names import SECOND
+from hearsay.system_under_test.names import SECOND, NodeId
+from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import OutOfControl
+from hearsay.systems.interface.node import Node
+from hearsay.systems.nodes import Attachment, Launch
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.executable import is_go
 from hearsay.systems.supervisor.filter import Trap, compile_filter
@@ -42,6 +46,42 @@ class _Held(NamedTuple):
     cookie: int
     call: SystemCall
     turn: int
+
+
+class Supervisors(Attachment):
+    """Gives a supervisor to each node for which one of ``sources`` has handlers, in this order."""
+
+    def __init__(self, *sources: Callable[[Node], Sequence[Handler]]) -> None:
+        self._sources = sources
+        self._supervisors: dict[str, Supervisor] = {}
+
+    def prepare(self, node: Node) -> None:
+        def fail(error: Exception) -> None:
+            raise error  # In the event loop, it ends the run as Hearsay's own trouble.
+
+        if handlers := [handler for source in self._sources for handler in source(node)]:
+            loop = asyncio.get_running_loop()
+            self._supervisors[node.name] = Supervisor(
+                node.name, handlers, lambda error: loop.call_soon_threadsafe(fail, error)
+            )
+
+    @asynccontextmanager
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+        del process
+        if (it := self._supervisors.get(node)) is None:
+            yield Launch()
+            return
+        yield Launch(("--supervisor", str(it.channel), "--filter", it.filter.hex()), (it.channel,))
+        it.forget_side_effect()  # It has started all the same.
+
+    def excuse(self, node: NodeId) -> str:
+        """Say what its supervisor has lately done to ``node`` that it need not survive; or ""."""
+        what = self._supervisors[node].side_effect if node in self._supervisors else ""
+        return what and f"Hearsay may have caused the trouble of {node}: {what}"
+
+    def close(self) -> None:
+        for supervisor in self._supervisors.values():
+            supervisor.close()
 
 
 class Supervisor:

@@ -10,7 +10,6 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from hearsay.systems.means import Means
 from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.numbers import ARCHITECTURES
@@ -55,9 +54,6 @@ def obstacle() -> str | None:
     """Return why system calls cannot be supervised here, with the remedy; ``None`` if they can."""
     why = _try()
     return why and f"this machine allows no supervisor of system calls: {why}"
-
-
-SUPERVISOR: Final = Means("a supervisor of system calls", lambda _: obstacle())
 
 
 def _try() -> str | None:

@@ -14,10 +14,6 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
-    NodeSideFaults,
-    conditions_of,
-)
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_to
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.names import NodeId
@@ -56,10 +52,7 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
-    faults = None if arguments.faults is None else NodeSideFaults(arguments.data, arguments.faults)
-    server = NodeServer(
-        configuration, node, directory, rng, mutant, rebuild_as=arguments.rebuild, faults=faults
-    )
+    server = NodeServer(configuration, node, directory, rng, mutant, rebuild_as=arguments.rebuild)
 
     def stop() -> None:
         log.info("received a signal to stop")
@@ -98,12 +91,6 @@ def _parser() -> argparse.ArgumentParser:
         type=int,
         metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
         help="restore this node's lost or damaged data from the other nodes",
-    )
-    parser.add_argument(
-        "--faults",
-        type=conditions_of,
-        metavar="JSON",
-        help="for tests: initial clock and disk faults; its ancestors may send later ones",
     )
     parser.add_argument("--quiet", action="store_true", help="print nothing when the node is ready")
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)

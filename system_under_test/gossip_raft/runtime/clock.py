@@ -6,9 +6,8 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from hearsay.system_under_test.machine import Drifting
 from hearsay.system_under_test.names import Nanos
-from hearsay.system_under_test.wrong_clock import WrongClock
+from hearsay.system_under_test.processes.linux import true_monotonic_ns
 
 
 def seconds_since_1970() -> int:
@@ -18,7 +17,7 @@ def seconds_since_1970() -> int:
 
 def monotonic_now() -> Nanos:
     """Return this machine's monotonic time, unaffected by faults of a node's clock."""
-    return Nanos(time.monotonic_ns())
+    return Nanos(true_monotonic_ns())
 
 
 async def pause(duration: Nanos) -> None:
@@ -60,12 +59,8 @@ class MonotonicClock:
         self._timer_at = time
         # asyncio has float seconds, which are rounded. A microsecond more makes sure that the timer
         # is not early.
-        seconds = (self._true_time(time) - monotonic_now()) / 1e9 + 1e-6
+        seconds = (time - self.now()) / 1e9 + 1e-6
         self._timer = asyncio.get_running_loop().call_later(seconds, self._fire)
-
-    def _true_time(self, time: Nanos) -> int:
-        """Return the true time at which this clock shows ``time``."""
-        return time
 
     def _fire(self) -> None:
         self._timer = None
@@ -75,41 +70,3 @@ class MonotonicClock:
             self._set_timer(time)
         else:
             wake()
-
-
-class FaultyClock(MonotonicClock):
-    """A monotonic clock that can be made to run too fast or too slow; it never jumps."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._wrong = WrongClock()
-
-    def now(self) -> Nanos:
-        return self._wrong.show(super().now())
-
-    @property
-    def off_ns(self) -> int:
-        """Return by how many nanoseconds the clock is ahead of the right time."""
-        true = super().now()
-        return self._wrong.show(true) - true
-
-    def impose(self, condition: Drifting) -> None:
-        self._wrong.impose(condition, super().now())
-        self._changed()
-
-    def lift(self, condition: Drifting) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
-        self._wrong.lift(condition, super().now())
-        self._changed()
-
-    def heal(self) -> None:
-        """Lift all conditions: the clock continues from the time it shows, at the right rate."""
-        self._wrong.heal(super().now())
-        self._changed()
-
-    def _true_time(self, time: Nanos) -> int:
-        return self._wrong.true_time(time, super().now())
-
-    def _changed(self) -> None:
-        if self._timer is not None:
-            self._set_timer(self._timer_at)

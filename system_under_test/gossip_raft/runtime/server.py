@@ -19,15 +19,12 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.ports import Network, Storage
-from hearsay.system_under_test.gossip_raft.runtime.clock import (
-    MonotonicClock,
-)
+from hearsay.system_under_test.gossip_raft.ports import Storage
+from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock, monotonic_now
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import NodeSideFaults
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
@@ -47,8 +44,8 @@ class NodeServer:
     """Runs one node with its data in ``directory``, until it is asked to stop or hits an error.
 
     ``mutant`` gives the node a deliberate bug. With ``rebuild_as``, if the directory is empty or
-    damaged, the node starts empty and fetches its data from the others. ``faults`` supplies a
-    faulty clock, faulty files and crash points; the trace always uses the true time.
+    damaged, the node starts empty and fetches its data from the others.  The trace always has
+    the true time, whatever the node's clock says.
     """
 
     def __init__(
@@ -60,7 +57,6 @@ class NodeServer:
         mutant: Mutant | None = None,
         *,
         rebuild_as: Incarnation | None = None,
-        faults: NodeSideFaults | None = None,
     ) -> None:
         """Prepare the node without starting it.
 
@@ -77,7 +73,7 @@ class NodeServer:
         self._incarnation = 0
         self._arrived: list[Message] = []
         self._ended: asyncio.Future[ChildExitCode] = asyncio.get_running_loop().create_future()
-        self._clock = MonotonicClock() if faults is None else faults.clock
+        self._clock = MonotonicClock()
         self._network = GrpcNetwork(
             node, peers, Codec(configuration.cluster), config.request_timeout_ns
         )
@@ -90,11 +86,10 @@ class NodeServer:
             # This exceeds every earlier incarnation: those counted up from 0 or from an earlier
             # time.
             rebuild_as=rebuild_as,
-            files=None if faults is None else faults.files,
         )
 
         self._recorder = TraceRecorder(
-            directory.trace, MonotonicClock(), self._break_down, self._files.give_up_ballast
+            directory.trace, monotonic_now, self._break_down, self._files.give_up_ballast
         )
 
         def make_node(durable: DurableState, now: Nanos) -> Node:
@@ -103,14 +98,10 @@ class NodeServer:
             return Node(config, durable, rng, now, None if mutant is None else mutant.rules())
 
         storage: Storage = self._files if mutant is None else mutant.storage(self._files)
-        network: Network = self._network
-        if faults is not None:
-            network = faults.failpoints.network(network)
-            storage = faults.failpoints.storage(storage)
         self._host: Final = Host(
             make_node,
             clock=self._clock,
-            network=network,
+            network=self._network,
             storage=storage,
             recorder=LoggedRecorder(self._recorder),
             on_stopped=self._break_down,

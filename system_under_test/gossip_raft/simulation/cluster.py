@@ -10,7 +10,15 @@ from typing import Any, Final
 
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refusing
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Moment, Tearing
+from hearsay.system_under_test.control import (
+    CLIENTS,
+    Corruption,
+    Evidence,
+    Holds,
+    Link,
+    Moment,
+    Tearing,
+)
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     ClientPolicy,
@@ -101,7 +109,7 @@ class WorldOptions:
 
 
 class SimulatedCluster:
-    """A cluster in virtual time, with every fault capability of ``system_under_test.control``.
+    """A cluster in virtual time, which is all the parts that faults act on.
 
     Its coroutines never suspend, so they need no event loop. ``on_death`` is called with (node,
     status, last log lines) for each node that ends unexpectedly.
@@ -119,6 +127,7 @@ class SimulatedCluster:
         self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(options.nodes))
         self.scheduler: Final = Scheduler()
         self.on_death: Callable[[str, str, tuple[str, ...]], None] | None = None
+        self.holds: Final = Holds()
         self._options = options
         self._rules = rules
         self._wrap_storage = wrap_storage
@@ -206,13 +215,19 @@ class SimulatedCluster:
         claims = [(s.term, node) for node, s in self.statuses().items() if s.role == "leader"]
         return max(claims)[1] if claims else None
 
-    # --- capabilities (see hearsay.system_under_test.control) ----------------------------------
+    # --- faults (see hearsay.nemesis.parts) ------------------------------------------
 
-    async def kill(self, node: NodeId) -> None:
-        life = self.lives[node]
-        if life.alive:
-            life.end()
-            self._down(node)
+    def is_up(self, node: NodeId) -> bool:
+        return self.lives[node].alive
+
+    def starting(self) -> Collection[NodeId]:
+        return ()
+
+    async def kill(self, *nodes: NodeId) -> None:
+        for node in nodes:
+            if (life := self.lives[node]).alive:
+                life.end()
+                self._down(node)
 
     async def terminate(self, node: NodeId) -> None:
         life = self.lives[node]
@@ -237,20 +252,21 @@ class SimulatedCluster:
 
     async def start(self, *nodes: NodeId) -> None:
         for node in nodes:
-            if not self.lives[node].alive:
+            if not (self.lives[node].alive or node in self.holds):
                 self._begin_life(node)
 
     async def pause(self, node: NodeId) -> None:
         self.lives[node].pause()
 
-    async def resume(self, node: NodeId) -> bool:
-        if silent := self.lives[node].paused:
+    async def resume(self, node: NodeId) -> None:
+        if self.lives[node].paused:
             self.lives[node].resume()
-        return silent
 
-    def cannot_suffer(self, condition: Condition) -> str | None:
-        del condition
-        return None
+    def expect_silence(self, node: NodeId) -> None:
+        del node
+
+    def was_silent(self, node: NodeId) -> bool:
+        return self.lives[node].paused
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         clients = tuple(self._clients)
@@ -357,7 +373,11 @@ class SimulatedCluster:
         self.disks[node].tear()
         return Evidence("left an unfinished record in the log", effect=True)
 
-    async def flip_bit(self, node: NodeId) -> Evidence:
+    def damaged_nodes(self) -> None:
+        """Tell the nemesis nothing: ``_obstacle`` knows when a node's data can be spared."""
+
+    async def corrupt(self, node: NodeId, how: Corruption, files: str) -> Evidence:
+        assert (how, files) == ("flip-bit", ""), "the catalogue refuses all other damage"
         if (obstacle := self._obstacle(node, stays=True)) is not None:
             return Evidence(obstacle, effect=False)
         await self.kill(node)

@@ -32,28 +32,24 @@ from tests.hearsay.library.test_shrink import story
 from tests.processes import ROOT
 
 SYSTEM = """
-from hearsay import System, fault
+from hearsay import Campaign, Defaults, System, fault
 
 class Store(System):
     workloads = ("register", "append", "set-full")
-    cluster_sizes = (1, 5)
-    variants = {{"batch_size": (1, 8), "weak": (True,)}}
-    failpoints = ("clock", "disk", "power", "crash")
+    campaign = Campaign(nodes=(1, 5), variants={{"batch_size": (1, 8), "weak": (True,)}})
     batch_size: int = 8
     weak: bool = False
     @property
     def promises(self): return "snapshot-isolation" if self.weak else ""
     def command(self, node): return ["true"]
     def connect(self, node): raise NotImplementedError
-    def impose(self, node, failpoint): ...
-    def lift(self, node, failpoint): ...
     @fault
     def tidy(self, node): "Compact."
     {more}
 
 system = Store()
 """
-PLAIN = 'variants, cluster_sizes, workloads = {}, (), ("register",)'
+PLAIN = 'campaign, workloads = Campaign(), ("register",)'
 
 
 def system_in(folder: Path, more: str = "") -> str:
@@ -122,12 +118,17 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
 
 
 def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> None:
-    tasks = drawn(system_in(tmp_path, f"{PLAIN}; default_nodes = 1; cluster_sizes = (2,)"), 10)
+    tasks = drawn(
+        system_in(
+            tmp_path, f"{PLAIN}; defaults = Defaults(nodes=1); campaign = Campaign(nodes=(2,))"
+        ),
+        10,
+    )
     assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
 
 
 def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
-    more = 'tolerates = lambda _, kind: kind == "pause"; promises = "sequential"; workloads = ()'
+    more = 'campaign = Campaign(tolerates="pause".__eq__); promises = "sequential"; workloads = ()'
     tasks = drawn(system_in(tmp_path, more))
     assert kinds(tasks) == {"pause"}
     assert values(tasks, "workload") == {"register"}
@@ -140,11 +141,17 @@ def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("more", "problem"),
     [
-        ('variants = {"colour": (1,)}', "variants: colour: Store has no such option"),
-        ('variants = {"batch_size": ("many",)}', "variants: batch_size: 'many' is not"),
-        ('variants = {"batch_size": 1}', "it must give options a tuple"),
-        ("cluster_sizes = (0,)", "not a tuple of numbers of nodes"),
-        ("cluster_sizes = 3", "needs a comma"),
+        (
+            'campaign = Campaign(variants={"colour": (1,)})',
+            "variants stands for --set colour: Store has no such option",
+        ),
+        (
+            'campaign = Campaign(variants={"batch_size": ("many",)})',
+            "stands for --set batch_size: 'many' is not",
+        ),
+        ('campaign = Campaign(variants={"batch_size": 1})', "it must give options a tuple"),
+        ("campaign = Campaign(nodes=(0,))", "not a tuple of numbers of nodes"),
+        ("campaign = Campaign(nodes=3)", "needs a comma"),
     ],
 )
 def test_a_wrong_declaration_is_named(tmp_path: Path, more: str, problem: str) -> None:
@@ -197,7 +204,7 @@ def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) 
     (coverage,) = summary.coverage
     assert coverage.reached["faults"] == ("none", "partition")
     assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
-    assert "damage, tear: only with System.tolerates_damage" in page(summary)
+    assert "damage, tear: only with Files(tolerates_damage=...)" in page(summary)
     assert summary.groups[0].shape == ("kill",)
 
 
@@ -206,7 +213,9 @@ def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_pa
     directory, first = open_campaign(tmp_path / "runs", None, spec, text)
     directory.close()
     (tmp_path / "other").mkdir()
-    other, _ = spec_for({"system": system_in(tmp_path / "other", "cluster_sizes = ()")}, 10)
+    other, _ = spec_for(
+        {"system": system_in(tmp_path / "other", "campaign = Campaign(nodes=())")}, 10
+    )
     directory, resumed = open_campaign(tmp_path / "runs", None, other, text, resume=True)
     directory.close()
     assert resumed == first

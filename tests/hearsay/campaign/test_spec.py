@@ -194,5 +194,5 @@ def test_the_campaigns_that_come_along_can_be_run(path: Path) -> None:
 def test_damage_is_drawn_only_for_a_system_that_tolerates_it(tmp_path: Path) -> None:
     text = '[[matrix]]\nworld = "live"\nseeds = "1"\nsystem = "{}"\nfaults = ["damage"]'
     assert tasks(tmp_path, text.format("gossip-raft"))
-    with pytest.raises(BadInput, match="set tolerates_damage = True"):
+    with pytest.raises(BadInput, match="tolerates_damage=True"):
         tasks(tmp_path, text.format("etcd"))

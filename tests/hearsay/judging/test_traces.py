@@ -10,21 +10,21 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay import Invalid, Node, System
+from hearsay import Defaults, Invalid, Node, System
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.runs.store import RunDirectory
-from hearsay.systems.trace_file import note_restart, trace_file
+from hearsay.systems.nodes import note_restart
 from tests.processes import ROOT
 
 
 def test_a_restart_is_marked_only_in_a_trace_that_is_used(tmp_path: Path) -> None:
     node = Node(name="n0", ports={}, directory=tmp_path / "n0")
     silent = replace(node, name="n1")
-    with trace_file(node), trace_file(silent):
-        node.trace.write_text('{"type": "committed", "index": 3}\n{"type": "comm')
-        note_restart(node)
-        note_restart(silent)
-    assert not silent.trace.exists()
+    node.trace.write_text('{"type": "committed", "index": 3}\n{"type": "comm')
+    silent.trace.touch()
+    note_restart(node)
+    note_restart(silent)
+    assert not silent.trace.read_text()
     trace = read_partial_trace(node.trace, "n0")
     assert [step.type for step in trace.steps] == ["committed", "booted"]
 
@@ -42,7 +42,7 @@ class Idle(hearsay.Client):
 class Tracing(System):
     """Leads term 5, or ``again`` after a restart, commits 1 and 2, and leaves half a line."""
 
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     def __init__(self, again: int) -> None:
         self.again = again

@@ -38,10 +38,10 @@ from hearsay.shrinking.candidate import moves
 from tests.hearsay.shrinking.runs import ns, step, symptom
 
 SYSTEM = """
-from hearsay import System, fault
+from hearsay import Campaign, Defaults, System, fault
 
 class Store(System):
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
     colour: str = "red"
     def command(self, node): return ["true"]
     def connect(self, node): raise NotImplementedError
@@ -179,10 +179,10 @@ def test_another_signature_is_no_failure(
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [
-        ("cluster_sizes = (2,)", LosePower(All()), {"lose-power", "kill"}, {1, 2, 3}),
-        ("tolerates = lambda _, kind: kind != 'kill'", LosePower(All()), {"lose-power"}, {1, 3}),
-        ("default_nodes = 3", FlipBit(AnyNode()), {"flip-bit", "kill"}, {3}),
-        ("default_nodes = 3", LosePower(All()), {"lose-power", "kill"}, {3}),
+        ("campaign = Campaign(nodes=(2,))", LosePower(All()), {"lose-power", "kill"}, {1, 2, 3}),
+        ("campaign = Campaign(tolerates='kill'.__ne__)", LosePower(All()), {"lose-power"}, {1, 3}),
+        ("defaults = Defaults(nodes=3)", FlipBit(AnyNode()), {"flip-bit", "kill"}, {3}),
+        ("defaults = Defaults(nodes=3)", LosePower(All()), {"lose-power", "kill"}, {3}),
     ],
 )
 def test_trials_have_only_faults_and_sizes_that_the_system_declares(

@@ -6,30 +6,34 @@ import asyncio
 import random
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Self, cast
+from typing import Any, cast
 
 import pytest
 
+from hearsay import Settling
 from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Write
-from hearsay.histories.cluster.event import FaultBegan, Invoked, Note, Opened, Settled, Wait
+from hearsay.histories.cluster.event import FaultBegan, Invoked, Note, Opened, Settled
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import HealAll, Kill
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.systems.base import DeathWatch, Done, OperationClient
+from hearsay.systems.client import Done, OperationClient
 from hearsay.systems.guarded import QUESTION_MAX_S
 from hearsay.wall_clock import RunClock, monotonic_ns
 from hearsay.workloads.generators.base import Calls
+from tests.nemesis.fake_system import FakeSystem
 
 
 class Client(OperationClient):
@@ -56,37 +60,29 @@ class Client(OperationClient):
         Client.closed += 1
 
 
-class System:
-    """A fake system on which every action succeeds immediately, except that killing may fail."""
+class Unkillable(FakeSystem):
+    def __init__(self) -> None:
+        super().__init__(count=1, leader="n0")
+        self.hurry = asyncio.Event()
 
-    nodes = (names.NodeId("n0"),)
+    async def kill(self, *nodes: names.NodeId) -> None:
+        raise ProcessFailed(f"{nodes[0]} is not running")
+
+    def acknowledged(self, node: names.NodeId, sent_ns: int) -> None:
+        pass
+
+
+class System:
+    """A fake system on which every action succeeds immediately, except that killing fails."""
 
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
-        self.on_death: DeathWatch | None = None
-        self.hurry = asyncio.Event()
+        self.nodes = self.disks = Unkillable()
+        self.parts = Parts.of(self.nodes)
         self._error = error
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        pass
 
     def client(self, process: ProcessId, contact: int) -> Client:
         del process, contact
         return Client(self._error)
-
-    async def leader(self) -> names.NodeId | None:
-        return self.nodes[0]
-
-    async def kill(self, node: names.NodeId) -> None:
-        raise ProcessFailed(f"{node} is not running")
-
-    async def start(self, node: names.NodeId) -> None:
-        del node
-
-    def acknowledged(self, node: names.NodeId, sent_ns: int) -> None:
-        pass
 
     def excuse(self, *nodes: names.NodeId) -> str:
         del nodes
@@ -95,9 +91,9 @@ class System:
     async def unreachable(self) -> str | None:
         return None
 
-    async def settle(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+    async def settle(self, seconds: float) -> Settling:
         del seconds
-        return True, "at rest", ()
+        return Settling(summary="at rest")
 
 
 class Watcher:
@@ -128,7 +124,7 @@ async def campaign(
     with JournalWriter(path) as journal:
         live = LiveRun(
             driver=driver,
-            system=System(error),
+            system=cast("LiveSystem", System(error)),
             schedule=Schedule(steps=(kill, heal)),
             journal=journal,
             clock=RunClock(),

@@ -7,18 +7,17 @@ from __future__ import annotations
 
 import asyncio
 import random
-import subprocess
-import sys
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
 from hearsay.histories.call import Write
+from hearsay.histories.journal import read_trace
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import GossipRaft
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import (
     BumpClock,
     CrashAt,
@@ -30,7 +29,6 @@ from hearsay.nemesis.fault import (
     Kill,
     LoseDisk,
     LosePower,
-    Pause,
     ReadOnlyDisk,
     RemoveNode,
     ReplaceNode,
@@ -40,38 +38,31 @@ from hearsay.nemesis.fault import (
     TearLog,
     Terminate,
     TransferLeadership,
+    ZeroBlock,
     kind_of,
 )
-from hearsay.nemesis.inject import check_supported, heal_all, inject, undo
+from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.control import Moment
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Lift, tell
-from hearsay.system_under_test.machine import Full, SlowToSync
+from hearsay.system_under_test.machine import SlowToSync
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
-from hearsay.systems.processes import SystemRunner
-from hearsay.wall_clock import RunClock, deadline_after
+from hearsay.wall_clock import RunClock, deadline_after, monotonic_ns
+from tests.hearsay.systems.supervisor.supervised import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
 
 SETTLED_S = 60.0
 
-STRANGER = """
-import asyncio, pathlib, sys
-from hearsay.system_under_test.failpoints import PowerLoss
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Impose, tell
-asyncio.run(tell(pathlib.Path(sys.argv[1]), Impose(PowerLoss(torn=False))))
-"""
-
 
 class Watched:
     """A live cluster, and what its nodes have logged."""
 
-    def __init__(self, raft: GossipRaft, system: SystemRunner, directory: Path) -> None:
+    def __init__(self, raft: GossipRaft, system: LiveSystem, directory: Path) -> None:
         self.statuses = raft.control.statuses
         self.system = system
         self.deaths: list[str] = []
-        system.on_death = lambda node, status, lines: self.deaths.append(
+        system.nodes.on_death = lambda node, status, lines: self.deaths.append(
             "\n".join((node, status, *lines))
         )
         self.directory = directory
@@ -79,8 +70,8 @@ class Watched:
 
     async def settle(self) -> None:
         """Wait until all nodes have the same log, and none is recovering from a lost disk."""
-        settled, *how = await self.system.settle(SETTLED_S)
-        assert settled, how
+        state = await self.system.settle(SETTLED_S)
+        assert state.reason is None, state
         over = deadline_after(SETTLED_S)
         while any(r.recovering for s in (await self.statuses()).values() for r in s.records):
             assert not over(), "somebody never recovers"
@@ -105,8 +96,9 @@ class Watched:
             assert not over(), f"{node} never says {text!r}:\n{self.log(node)}"
             await self.write()
 
-    async def clock_off_ns(self, node: NodeId) -> int:
-        return (await tell(self.directory / node, Lift(Full()))).clock_off_ns
+    def last_time_ns(self, node: NodeId) -> int:
+        """Return the time of the last event in the trace of ``node``."""
+        return int(read_trace(self.directory / node / "trace.jsonl").events[-1].at)
 
     async def answers(self, node: NodeId) -> bool:
         return node in await self.statuses()
@@ -114,15 +106,19 @@ class Watched:
     async def has_all_voters(self) -> bool:
         """Return whether every node counts all nodes among the voters."""
         statuses = await self.statuses()
-        return all(set(s.membership.voters) == set(self.system.nodes) for s in statuses.values())
+        return all(set(s.membership.voters) == set(self.system.names) for s in statuses.values())
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
     nodes = tmp_path_factory.mktemp("run") / "nodes"
     raft = GossipRaft().for_run(RunOptions(nodes=3, seed=1))
-    jumps = [SkewClock(All(), SECOND)]  # These are done from outside, and must be planned.
-    runner = SystemRunner(raft, 3, nodes, random.Random(1), workload="register", faults=jumps)
+    require_supervisor()
+    planned = [
+        *(fault for fault, _ in ENDING),
+        *(SkewClock(All(), SECOND), FillDisk(All()), SlowDisk(All(), Nanos(MS))),
+    ]
+    runner = LiveSystem(raft, 3, nodes, random.Random(1), workload="register", faults=planned)
     async with runner as system:
         cluster = Watched(raft, system, nodes)
         await cluster.settle()
@@ -135,7 +131,7 @@ async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watc
 async def cluster(shared: Watched) -> AsyncIterator[Watched]:
     """Give the cluster to a test; heal it afterwards, and check that no node died by itself."""
     yield shared
-    await heal_all(shared.system)
+    await heal_all(shared.system.parts)
     await shared.settle()
     assert shared.deaths == []
 
@@ -143,30 +139,32 @@ async def cluster(shared: Watched) -> AsyncIterator[Watched]:
 ENDING = (
     (Kill(Follower()), ""),
     (Terminate(Leader()), "received a signal to stop"),
-    (LosePower(Leader()), "received a fault command"),
-    (LosePower(Follower(), torn=True), "received a fault command"),
+    (LosePower(Leader()), ""),
+    (LosePower(Follower(), torn=True), ""),
     (TearLog(Leader()), ""),
     (FlipBit(Follower()), ""),
+    (ZeroBlock(Follower()), ""),
     (LoseDisk(Leader()), ""),
-    (CrashAt(Leader(), Moment.PERSISTED), "received a fault command"),
-    (CrashAt(Follower(), Moment.SEND, 3), "received a fault command"),
+    (CrashAt(Leader(), Moment.AFTER_SYNC), ""),
+    (CrashAt(Follower(), Moment.BEFORE_WRITE, 3), ""),
     (ReadOnlyDisk(Leader()), "Read-only file system"),
     (FailSync(Follower()), "Input/output error"),
 )
 FOUND = {
     "tear-log": "cut an unfinished record off",
     "flip-bit": "fetching the data",
-    "lose-disk": "fetching the data",
+    "zero-block": "fetching the data",
 }
 
 
 @pytest.mark.deep
 async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watched) -> None:
     system = cluster.system
-    check_supported([fault for fault, _ in ENDING], system)
     for fault, last_words in ENDING:
-        injected = await inject(fault, system, random.Random(1))
-        (node,) = injected.nodes
+        injecting = asyncio.create_task(inject(fault, system.parts, random.Random(1)))
+        while not injecting.done():  # Only a write can be torn.
+            await cluster.write()
+        (node,) = (injected := injecting.result()).nodes
         over = deadline_after(SETTLED_S)
         while await cluster.answers(node):
             assert not over(), f"{node} lives on after {fault}"
@@ -174,7 +172,7 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
         assert last_words in cluster.log(node)
         found = FOUND.get(kind_of(fault), "started")
         before = cluster.log(node).count(found)
-        undone = await undo(injected, system)
+        undone = await undo(injected, system.parts)
         assert node in undone.words
         assert undone.effect, undone
         assert await cluster.answers(node)
@@ -182,101 +180,68 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
         await cluster.settle()
 
 
-async def test_a_crash_right_before_it_is_cancelled_is_no_death(cluster: Watched) -> None:
-    node = NodeId("n1")
-    await cluster.system.crash_at(node, Moment.SEND, 1)
-    # The node is dead when it stops answering, but its exit may not have been noticed yet.
-    with suppress(ConnectionError):
-        while True:
-            await cluster.clock_off_ns(node)
-    assert (await cluster.system.let_live(node)).effect
-
-
-async def test_a_node_obeys_no_process_but_its_parent(cluster: Watched) -> None:
-    stranger = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", STRANGER, str(cluster.directory / "n0"), stderr=subprocess.PIPE
-    )
-    assert b"commands.py" in (await stranger.communicate())[1]
-    assert await cluster.answers(NodeId("n0"))
-
-
 async def test_a_disk_fault_gets_no_credit_for_what_an_earlier_one_did(cluster: Watched) -> None:
     system, node = cluster.system, NodeId("n1")
     slow = SlowToSync(Nanos(1))
-    await system.impose_on_disk(node, slow)
-    await system.kill(node)
-    await system.start(node)  # It syncs as it starts.
+    await system.disks.impose_on_disk(node, slow)
+    await system.nodes.kill(node)
+    await system.nodes.start(node)  # It syncs as it starts.
     assert await cluster.answers(node)
-    assert (await system.lift_from_disk(node, slow)).effect
+    assert (await system.disks.lift_from_disk(node, slow)).effect
     await cluster.settle()
-    await system.impose_on_disk(node, slow)
-    assert (await system.lift_from_disk(node, slow)).effect is False
+    await system.disks.impose_on_disk(node, slow)
+    assert (await system.disks.lift_from_disk(node, slow)).effect is False
 
 
-async def test_a_paused_process_can_be_told_something_and_obeys_when_it_goes_on(
-    cluster: Watched,
-) -> None:
-    system, rng = cluster.system, random.Random(1)
-    drifting = await inject(DriftClock(Named((NodeId("n1"),)), 1_000), system, rng)
-    paused = await inject(Pause(Named((NodeId("n1"),))), system, rng, [drifting])
-    assert not await cluster.answers(NodeId("n1"))
-    await undo(drifting, system)
-    await undo(paused, system)
-    await cluster.settle()
-    assert await cluster.clock_off_ns(NodeId("n1")) == await cluster.clock_off_ns(NodeId("n1"))
-
-
-async def test_jumps_spare_the_monotonic_clock_and_a_drift_outlasts_a_restart(
-    cluster: Watched,
-) -> None:
-    system, rng = cluster.system, random.Random(1)
-    node = NodeId("n2")  # No other test sets its clock.
+async def test_traces_have_the_true_time_whatever_the_clocks_say(cluster: Watched) -> None:
+    parts, rng, node = cluster.system.parts, random.Random(1), NodeId("n2")
     target = Named((node,))
-    for jump in (BumpClock(target, 3 * SECOND), StrobeClock(target, Nanos(SECOND), Nanos(MS))):
-        jumped = await inject(jump, system, rng)
-        assert [await cluster.clock_off_ns(node) for _ in range(20)] == [0] * 20
-        assert (await undo(jumped, system)).effect
-    drifting = await inject(DriftClock(target, 1_000_000), system, rng)
-    assert drifting.effect
-    await undo(await inject(Kill(target), system, rng, [drifting]), system)
-    assert await cluster.clock_off_ns(node) < await cluster.clock_off_ns(node)
-    await heal_all(system)
-    assert await cluster.clock_off_ns(node) == await cluster.clock_off_ns(node) > 0
+    for fault in (
+        BumpClock(target, -3_600 * SECOND),
+        StrobeClock(target, Nanos(SECOND), Nanos(MS)),
+        DriftClock(target, 1_000_000),
+    ):
+        wrong = await inject(fault, parts, rng)
+        await undo(await inject(Kill(target), parts, rng, [wrong]), parts)
+        before = monotonic_ns()
+        await cluster.write()
+        await cluster.settle()
+        await cluster.write()
+        await cluster.settle()
+        assert before < cluster.last_time_ns(node) < monotonic_ns()
+        assert (await undo(wrong, parts)).effect
 
 
 async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(1)
-    full = await inject(FillDisk(Leader()), system, rng)
+    full = await inject(FillDisk(Leader()), system.parts, rng)
     (node,) = full.nodes
     await cluster.says(node, "the disk is full")
     assert await cluster.answers(node)
-    assert (await undo(full, system)).effect
+    assert (await undo(full, system.parts)).effect
     await cluster.says(node, "there is room on the disk again")
     await cluster.settle()
-    slow = await inject(SlowDisk(All(), Nanos(400 * MS)), system, rng)
+    slow = await inject(SlowDisk(All(), Nanos(400 * MS)), system.parts, rng)
     clock = RunClock()
     await cluster.write()
     assert clock.now() >= 400 * MS
-    assert (await undo(slow, system)).effect
+    assert (await undo(slow, system.parts)).effect
 
 
 async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: Watched) -> None:
     system = cluster.system
-    replaced = await inject(ReplaceNode(Follower()), system, random.Random(1))
+    replaced = await inject(ReplaceNode(Follower()), system.parts, random.Random(1))
     (node,) = replaced.nodes
-    gone = f"{node} was removed; deleted all data on the disk"
-    assert replaced.detail == f"follower; {gone}"
-    fetching = "fetching the data from the other nodes"
-    before = cluster.log(node).count(fetching)
-    assert (await undo(replaced, system)).words == f"{node} was added"
-    await cluster.says(node, fetching, before + 1)
+    assert replaced.detail.startswith(f"follower; {node} was removed; deleted all files")
+    assert not (cluster.directory / node / "wal.log").exists()
+    assert (await undo(replaced, system.parts)).words == f"{node} was added"
     await cluster.settle()
     assert await cluster.has_all_voters()
 
 
 @pytest.mark.parametrize("fault", [LoseDisk(All()), FlipBit(All()), ReplaceNode(All())])
 async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
-    injected = await inject(fault, cluster.system, random.Random(1))
+    injected = await inject(fault, cluster.system.parts, random.Random(1))
     is_replaced = isinstance(fault, ReplaceNode)
     why = "is the last member" if is_replaced else "of the other voters would still have all data"
     assert why in injected.detail
@@ -285,34 +250,36 @@ async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) 
 
 async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) -> None:
     system = cluster.system
-    leader = await system.leader()
-    follower = next(node for node in system.nodes if node != leader)
-    assert (await system.remove(follower)).words == f"{follower} was removed"
-    assert (await system.transfer(follower)).words == f"{follower} is not a voter"
-    assert await system.readmit([follower]) == f"{follower} was added"
+    leader = await system.nodes.leader()
+    follower = next(node for node in system.names if node != leader)
+    assert (await system.parts.members.remove(follower)).words == f"{follower} was removed"
+    assert (await system.parts.members.transfer(follower)).words == f"{follower} is not a voter"
+    assert await system.parts.members.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
     over = deadline_after(SETTLED_S)
     # On a busy machine the election may outlast the old leader's patience.
-    while (said := (await system.transfer(follower)).words) != "leadership was handed over":
+    while (
+        said := (await system.parts.members.transfer(follower)).words
+    ) != "leadership was handed over":
         assert not over(), said
         await cluster.settle()
-        if await system.leader() == follower:
+        if await system.nodes.leader() == follower:
             break
-    assert await system.leader() == follower
+    assert await system.nodes.leader() == follower
 
 
 async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(2)
-    handed = await inject(TransferLeadership(Follower()), system, rng)
+    handed = await inject(TransferLeadership(Follower()), system.parts, rng)
     assert handed.detail == "follower; leadership was handed over"
-    assert (await system.leader(),) == handed.nodes
+    assert (await system.nodes.leader(),) == handed.nodes
     await cluster.settle()
-    removed = await inject(RemoveNode(Leader()), system, rng)
+    removed = await inject(RemoveNode(Leader()), system.parts, rng)
     (node,) = removed.nodes
     assert removed.detail == f"leader; {node} was removed"
-    assert (await undo(removed, system)).words == f"{node} was added"
+    assert (await undo(removed, system.parts)).words == f"{node} was added"
     await cluster.settle()
-    removed = await inject(RemoveNode(Follower()), system, rng)
-    assert "was added" in await heal_all(system)
+    removed = await inject(RemoveNode(Follower()), system.parts, rng)
+    assert "was added" in await heal_all(system.parts)
     await cluster.settle()
     assert await cluster.has_all_voters()

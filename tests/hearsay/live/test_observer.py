@@ -8,21 +8,21 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Node
+from hearsay import Node, Replicated
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Up
 from hearsay.histories.journal import read_observations
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.live.observer import Observer
+from hearsay.live.system import LiveSystem
 from hearsay.report.log import read_run_log
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.processes import SystemRunner
 from tests.hearsay.live.test_own_trouble import Idle, run
 
 pytestmark = pytest.mark.live
 
 
-class Greeting(Idle):
+class Greeting(Idle, Replicated):
     leads = "n0"
 
     def command(self, node: Node) -> list[str]:
@@ -34,11 +34,11 @@ class Greeting(Idle):
 
 async def test_only_changes_are_recorded_and_a_failing_leader_is_no_mistake(tmp_path: Path) -> None:
     system, path, now = Greeting(), tmp_path / "seen", Nanos(7)
-    async with SystemRunner(system, 1, tmp_path / "nodes", random.Random(1)) as running:
+    async with LiveSystem(system, 1, tmp_path / "nodes", random.Random(1)) as running:
         observer = Observer(running, path, lambda: now)
         for step in (observer.look, observer.ask) * 2:
             await step()
-        await running.kill(NodeId("n0"))
+        await running.nodes.kill(NodeId("n0"))
         system.leads = "nobody"
         await observer.look()
         await observer.ask()

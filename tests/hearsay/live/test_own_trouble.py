@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 import pytest
 
 import hearsay
-from hearsay import Call, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
+from hearsay import Call, Controlled, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
 from hearsay.campaign import jobs, work
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran
@@ -22,16 +22,16 @@ from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live import run as live
+from hearsay.live.system import LiveSystem
 from hearsay.loop_errors import LoopErrors
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.proxy.connection import Connection
 from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
-from hearsay.systems import client, life_cycle
+from hearsay.systems import client, nodes
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.log_alarms import LogWatch
-from hearsay.systems.processes import SystemRunner
+from hearsay.systems.logs import LogWatch
 from hearsay.workloads.generators.base import Stagger
 from tests.processes import TIMEOUT_S
 
@@ -138,7 +138,7 @@ def test_a_users_fault_that_raises_is_bad_input(tmp_path: Path, method: str, fau
     assert "PermissionError: not allowed" in said
 
 
-class Elsewhere(Idle):
+class Elsewhere(Idle, Controlled):
     """A node that Hearsay did not start, and that goes on listening when it is killed."""
 
     command = System.command  # type: ignore[assignment]
@@ -159,8 +159,8 @@ class Elsewhere(Idle):
 def test_a_kill_that_kills_nothing_ends_the_run_and_is_undone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(life_cycle, "SILENCE_MAX_S", 0)
-    monkeypatch.setattr(life_cycle, "HANG_UP_MAX_S", 0.05)
+    monkeypatch.setattr(nodes, "SILENCE_MAX_S", 0)
+    monkeypatch.setattr(nodes, "HANG_UP_MAX_S", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as server:
         system = Elsewhere(server.getsockname()[1])
         said, code = failure_of(tmp_path, system)
@@ -172,9 +172,9 @@ def test_a_kill_that_kills_nothing_ends_the_run_and_is_undone(
 async def test_a_kill_that_raises_is_undone(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         system = type("Failing", (Elsewhere,), {"kill": broken})(server.getsockname()[1])
-        async with SystemRunner(system, 1, tmp_path, random.Random(1)) as running:
+        async with LiveSystem(system, 1, tmp_path, random.Random(1)) as running:
             with pytest.raises(UserCodeFailed):
-                await running.kill(running.nodes[0])
+                await running.nodes.kill(running.names[0])
     assert system.orders == ["start n0"]
 
 
@@ -187,13 +187,13 @@ async def test_a_killed_node_may_leave_a_port_that_hangs_up_without_a_word(
             transport.write(greeting)
             transport.close()
 
-    monkeypatch.setattr(life_cycle, "SILENCE_MAX_S", 0)
-    monkeypatch.setattr(life_cycle, "HANG_UP_MAX_S", TIMEOUT_S)
+    monkeypatch.setattr(nodes, "SILENCE_MAX_S", 0)
+    monkeypatch.setattr(nodes, "HANG_UP_MAX_S", TIMEOUT_S)
     async with await asyncio.get_running_loop().create_server(HangsUp, "127.0.0.1") as server:
         system = Elsewhere(server.sockets[0].getsockname()[1])
-        async with SystemRunner(system, 1, tmp_path, random.Random(1)) as running:
+        async with LiveSystem(system, 1, tmp_path, random.Random(1)) as running:
             with pytest.raises(OutOfControl) if greeting else nullcontext():
-                await running.kill(running.nodes[0])
+                await running.nodes.kill(running.names[0])
 
 
 def test_a_process_that_survives_its_kill_ends_the_run(
@@ -222,7 +222,7 @@ def test_a_system_that_never_settles_at_its_start_is_not_judged(
 
 
 def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -> None:
-    class Uninstalled(Idle):
+    class Uninstalled(Idle, Controlled):
         def command(self, node: Node) -> list[str]:
             program = node.directory / "python"
             if not node.starts:
@@ -239,12 +239,12 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
 
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
     deaths: list[object] = []
-    async with SystemRunner(Idle(), 1, tmp_path, random.Random(1)) as system:
-        system.on_death = lambda *death: deaths.append(death)
-        await system.kill(*system.nodes)
+    async with LiveSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
+        system.nodes.on_death = lambda *death: deaths.append(death)
+        await system.nodes.kill(*system.names)
         (tmp_path / "n0" / "broken").touch()
         with pytest.raises(ProcessFailed):
-            await system.start(*system.nodes)
+            await system.nodes.start(*system.names)
     assert "did not start again" in str(deaths)
     assert "my files are broken" in str(deaths)
 

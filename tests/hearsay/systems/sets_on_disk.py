@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 from zlib import crc32
 
-from hearsay import Add, Call, Node, Ok, Outcome, Read, System
+from hearsay import Add, Call, Files, Node, Ok, Outcome, Read, System
 
 CONTENT = struct.Struct("<II")
 """The layout of a log record: a set's ID and an element. A checksum follows, if enabled."""
@@ -99,7 +99,7 @@ class Client:
 
 
 class SetsOnDisk(System):
-    files = ("*.log",)
+    files = Files(durable=("*.log",))
     checksums: bool = True
     syncs: bool = True
     stays: bool = True

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hearsay import Node, System, fault
+from hearsay import Files, Node, System, fault
 from hearsay.driver.planning import left_out
 from hearsay.errors import BadInput
 from hearsay.nemesis import schedule, toml_schedule
@@ -16,16 +16,15 @@ from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Custom, FlipBit, Kill, kind_of
 from hearsay.nemesis.kinds import KINDS, faults_of
+from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.runs.options import RunOptions
 from hearsay.system_table import BUILT_IN
-from hearsay.system_under_test.control import Skewable
 from hearsay.system_under_test.names import SECOND, Nanos
 from hearsay.systems import abilities
-from hearsay.systems.abilities import catalogue_of
+from hearsay.systems.abilities import Means, catalogue_of
 from hearsay.systems.file import load_system
-from hearsay.systems.means import Means
 from tests.hearsay.systems.test_file import Base, method, system
 from tests.nemesis.fake_system import node_names
 
@@ -77,11 +76,10 @@ def test_a_missing_method_is_named() -> None:
 
 
 def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
-    made = system(command=method, files=("*.log",))
+    made = system(command=method, files=Files(durable=("*.log",)))
     assert faults(made, "power") == {"lose-power"}
     assert "lose-power" not in faults(made, "outage")
     assert not {"power", "skew", "tear", "crash", "disk"} & {*catalogue_of(made).routine()}
-    assert "skew" in catalogue_of(system(command=method, failpoints=("clock",))).routine()
 
 
 def test_all_has_partitions_for_nodes_elsewhere_only_if_they_can_be_cut() -> None:
@@ -173,13 +171,15 @@ def test_the_built_in_cluster_earns_every_stock_fault() -> None:
 def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    tried: list[System] = []
+    tried: list[bool] = []
 
-    def obstacle(made: System) -> str:
-        tried.append(made)
+    def obstacle() -> str:
+        tried.append(True)
         return "the kernel refuses (ask for a newer one)"
 
-    monkeypatch.setattr(abilities, "_means", lambda *_: {Skewable: Means("magic", obstacle)})
+    monkeypatch.setattr(
+        abilities, "_means", lambda *_: {Capability.CLOCK: Means("magic", obstacle)}
+    )
     catalogue = catalogue_of(Store())
     catalogue.variants("kill", THREE)
     assert not tried
@@ -193,10 +193,12 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
 
 
 def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(abilities, "SUPERVISOR", Means("magic", lambda _: "no magic here"))
+    monkeypatch.setattr(abilities, "SUPERVISOR", Means("magic", lambda: "no magic here"))
     with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
         faults(system(command=method), "disk")
-    (line,) = catalogue_of(system(command=method, tolerates_damage=True)).missing("disk", THREE)
+    (line,) = catalogue_of(system(command=method, files=Files(tolerates_damage=True))).missing(
+        "disk", THREE
+    )
     assert line == "slow-disk, fill-disk, fail-sync, read-only-disk: no magic here"
 
 
@@ -210,18 +212,22 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
 
 
 def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
-    frail, sturdy = system(command=method), system(command=method, tolerates_damage=True)
+    frail, sturdy = (
+        system(command=method),
+        system(command=method, files=Files(tolerates_damage=True)),
+    )
     five = {"flip-bit", "zero-block", "truncate-file", "restore-file", "lose-disk"}
     assert faults(frail, "damage") == five
     assert five.isdisjoint(faults(frail, "disk"))
     assert "damage" not in catalogue_of(frail).routine()
     left_out = catalogue_of(frail).left_out(THREE)
-    assert left_out["only on request, or with System.tolerates_damage"] == ["damage"]
+    assert left_out["only on request, or with Files(tolerates_damage=...)"] == ["damage"]
     assert "damage" in catalogue_of(sturdy).routine()
 
 
-def test_a_systems_own_damage_replaces_hearsays() -> None:
-    assert faults(system(command=method, damage=method), "damage") == {"flip-bit", "lose-disk"}
+def test_damage_keeps_to_the_variants_that_a_system_tolerates() -> None:
+    made = system(command=method, files=Files(tolerates_damage=("flip-bit", "wipe")))
+    assert faults(made, "damage") == {"flip-bit", "lose-disk"}
 
 
 def test_a_schedule_may_name_the_files_to_damage() -> None:

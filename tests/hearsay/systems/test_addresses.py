@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, System
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.conditions import Refusing
 from hearsay.system_under_test.control import Link
-from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -58,9 +58,9 @@ class KnowsItself(System):
 
 
 async def test_a_node_finds_itself_at_each_start(tmp_path: Path) -> None:
-    async with SystemRunner(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
-        await system.kill(*system.nodes)
-        await system.start(*system.nodes)
+    async with LiveSystem(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
+        await system.nodes.kill(*system.names)
+        await system.nodes.start(*system.names)
         assert await system.unreachable() is None
 
 
@@ -86,15 +86,15 @@ class Bypassing(System):
 
 async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) -> None:
     user_system = Bypassing()
-    async with SystemRunner(user_system, 3, tmp_path, random.Random(1)) as system:
+    async with LiveSystem(user_system, 3, tmp_path, random.Random(1)) as system:
         for peer in ("n1", "n2"):
             proxy = user_system.nodes["n0"].peers[peer].split(":")[1]
             await asyncio.to_thread(user_system.dial, "n0", proxy)
         await asyncio.to_thread(user_system.dial, "n0", user_system.nodes["n1"].port())
         did = {}
         for peer in ("n1", "n2"):
-            await system.impose([Link("n0", peer)], Refusing())
-            did[peer] = await system.lift([Link("n0", peer)], Refusing())
+            await system.parts.links.impose([Link("n0", peer)], Refusing())
+            did[peer] = await system.parts.links.lift([Link("n0", peer)], Refusing())
     assert did["n1"].effect is False
     assert "n0 and n1 were connected past the proxies" in did["n1"].words
     assert "--network hosts" in did["n1"].words

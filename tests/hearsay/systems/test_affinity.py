@@ -36,7 +36,7 @@ async def test_only_the_clients_of_a_busy_process_are_confined(
     monkeypatch.setattr(affinity, "LOOK_INTERVAL_S", 0.001)
     every = cores()
     async with guarded(Counting()) as system, asyncio.timeout(60):
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         for share, wanted in ((-1, 1), (1000, every)):
             monkeypatch.setattr(affinity, "BUSY_SHARE", share)
             while await client.call(Read("x")) != Ok((wanted,)):

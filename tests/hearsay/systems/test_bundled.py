@@ -11,9 +11,9 @@ import pytest
 from hearsay import Node
 from hearsay.errors import BadInput
 from hearsay.mistakes import BUNDLED, Raised, in_time
+from hearsay.systems.definition import with_settings
 from hearsay.systems.file import load_system
 from hearsay.systems.interface import programs
-from hearsay.systems.interface.settings import with_settings
 
 DRIVERS = {
     "galera": "pymysql",

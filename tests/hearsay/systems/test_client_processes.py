@@ -18,13 +18,13 @@ from typing import Any
 import pytest
 
 import hearsay
+from hearsay import Defaults
 from hearsay.errors import EnvironmentFailure
 from hearsay.histories.call import Call, Failed, Ok, Read, Write
 from hearsay.loop_errors import LoopErrors
 from hearsay.system_under_test.control import CLIENTS
 from hearsay.systems import client_processes
-from hearsay.systems.base import OperationClient
-from hearsay.systems.client import RoutedClient
+from hearsay.systems.client import OperationClient, RoutedClient
 from hearsay.systems.client_processes import ClientProcesses
 from hearsay.systems.first_calls import FIRST_CALLS
 from hearsay.systems.guarded import GuardedSystem
@@ -50,7 +50,9 @@ async def clients_of(
         await processes.start()
         vars(user_system).update(table="made by setup", lock=threading.Lock())
         processes.share_setup()
-        clients = [processes.client(n, 0, {"n0": NODE}, {"n0"}, lambda: "n0") for n in range(count)]
+        clients = [
+            processes.client(n, 0, {"n0": NODE}, lambda _: True, lambda: "n0") for n in range(count)
+        ]
         async with asyncio.timeout(60):
             yield system, clients
         for client in clients:
@@ -81,7 +83,7 @@ async def test_mistakes_are_told_as_in_one_process(call: Callable[[], object]) -
     async with clients_of(StandIn(call=call)) as (system, (client,)):
         outcomes = [await client.call(Read("x")) for _ in range(FIRST_CALLS)]
     async with guarded(StandIn(call=call)) as alone:
-        client = RoutedClient(alone, {"n0": NODE}, {"n0"}, lambda: "n0", [])
+        client = RoutedClient(alone, {"n0": NODE}, lambda _: True, lambda: "n0", [])
         assert outcomes == [await client.call(Read("x")) for _ in range(FIRST_CALLS)]
     assert system.wrong == alone.wrong
     assert (system.wrong is None) == isinstance(outcomes[0], Failed)
@@ -161,7 +163,7 @@ LISTENS = "import socket\ns = socket.create_server(('', {}))\nwhile True: s.acce
 class Locating(StandIn):
     """Its clients connect to the node, and answer reads with their host and process."""
 
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
 
     def command(self, node: Node) -> list[str]:
         return [sys.executable, "-S", "-c", LISTENS.format(node.port())]

@@ -3,12 +3,25 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hearsay import Client, Node, System
+from hearsay import (
+    Campaign,
+    Client,
+    Clients,
+    Controlled,
+    Defaults,
+    Files,
+    Logs,
+    Node,
+    Reconfigurable,
+    Replicated,
+    System,
+)
 from hearsay.driver.planning import live_options, plan_faults
 from hearsay.errors import BadInput
 from hearsay.loading import name_of, naming
@@ -28,7 +41,7 @@ def method(_: object, node: Node) -> Any:
 
 def system(**members: Any) -> System:
     """Return a system whose class has these methods and attributes."""
-    made: System = type("Store", (Base,), members)()
+    made: System = type("Store", (Base, Replicated, Reconfigurable, Controlled), members)()
     return made
 
 
@@ -50,14 +63,15 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"address": method, "cut": method}, "has cut(), and needs heal(), too"),
         ({"command": method, "add_node": method}, "has add_node(), and needs remove_node(), too"),
         ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
-        ({"command": method, "files": "*.log"}, "Store.files is '*.log', not a tuple"),
-        ({"command": method, "log_alarms": "panic:"}, "Store.log_alarms is 'panic:', not a"),
-        ({"command": method, "refusals": "40001"}, "Store.refusals is '40001', not a tuple"),
-        ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
-        ({"command": method, "files": ("**.log",)}, "relative to the node's directory"),
-        ({"command": method, "target_files": (1,)}, "not a tuple of globs"),
-        ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
-        ({"command": method, "log_alarms": ("(",)}, "log_alarms: '(' is not a regular expression"),
+        ({"command": method, "files": ("*.log",)}, "write Files(durable=('*.log',))"),
+        ({"command": method, "logs": "panic:"}, "Store.logs is 'panic:', not a hearsay.Logs"),
+        ({"command": method, "default_nodes": 1}, "write defaults = Defaults(nodes=...)"),
+        ({"command": method, "default_node": 1}, "write defaults = Defaults(nodes=...)"),
+        ({"command": method, "default": Defaults(nodes=1)}, "did you mean defaults?"),
+        ({"command": method, "is_ready": method}, "did you mean ready?"),
+        ({"command": method, "leaders": method}, "did you mean leader?"),
+        ({"command": method, "tear_down": method}, "did you mean teardown?"),
+        ({"command": method, "failpoints": ("crash",)}, "write a method with @fault"),
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
 )
@@ -65,6 +79,56 @@ def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> 
     with pytest.raises(BadInput) as refused:
         prepared(system(**members))
     assert said in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("make", "said"),
+    [
+        (lambda: Files(durable="*.log"), "Files.durable is '*.log', not a tuple"),
+        (lambda: Files(durable=("**.log",)), "relative to the node's directory"),
+        (lambda: Files(durable=("../x",)), "relative to the node's directory"),
+        (lambda: Files(targets=(1,)), "not a tuple of globs"),  # type: ignore[arg-type]
+        (lambda: Files(tolerates_damage=("flip",)), "flip-bit"),
+        (lambda: Logs(alarms="panic:"), "Logs.alarms is 'panic:', not a"),
+        (lambda: Logs(alarms=("(",)), "Logs.alarms: '(' is not a regular expression"),
+        (lambda: Clients(refusals="40001"), "Clients.refusals is '40001', not a tuple"),
+        (lambda: Clients(refusals=KeyError), "needs a comma"),  # type: ignore[arg-type]
+        (lambda: Clients(roles="router"), "needs a comma"),
+        (lambda: Clients(connect_timeout_s=0), "connect_timeout_s is 0"),
+        (lambda: Campaign(nodes=(0,)), "not a tuple of numbers of nodes"),
+    ],
+)
+def test_a_wrong_setting_is_refused_where_it_is_made(make: Callable[[], object], said: str) -> None:
+    with pytest.raises(ValueError, match=r".") as refused:
+        make()
+    assert said in str(refused.value)
+
+
+class Unreplicated(Base):
+    command = method
+
+    def status(self, node: Node) -> None: ...
+
+
+def test_a_method_of_an_optional_base_is_refused_without_it() -> None:
+    said = r"Unreplicated.status \(.*test_file.py:\d+\) .* inherit from hearsay.Replicated"
+    with pytest.raises(BadInput, match=said):
+        prepared(Unreplicated())
+
+
+class WithHelpers(Base):
+    log: bool = False
+    port: int = 0
+
+    def command(self, node: Node) -> list[str]:
+        return [self.summary(node), str(self.port)]
+
+    def summary(self, node: Node) -> str:
+        return node.name
+
+
+def test_options_and_helpers_may_resemble_members() -> None:
+    prepared(WithHelpers(), settings={"log": "yes"})
 
 
 def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
@@ -82,10 +146,13 @@ def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
 
 def test_files_are_damaged_only_where_hearsay_runs_the_node() -> None:
     for kind in ("flip-bit", "tear", "power"):
-        prepared(system(command=method, files=("*.log",)), kind)
+        prepared(system(command=method, files=Files(durable=("*.log",))), kind)
         prepared(system(command=method), kind)
         with pytest.raises(BadInput, match="Store runs outside Hearsay"):
-            prepared(system(address=method, kill=method, start=method, files=("*.log",)), kind)
+            prepared(
+                system(address=method, kill=method, start=method, files=Files(durable=("*.log",))),
+                kind,
+            )
 
 
 def test_a_disk_can_be_full_where_hearsay_runs_the_node() -> None:

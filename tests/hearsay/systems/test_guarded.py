@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from hearsay import Clients, Replicated
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -50,7 +51,7 @@ class FromLibrary(Exception):
     """A stand-in for an exception that a database's client library raises, such as "no leader"."""
 
 
-class StandIn(System):
+class StandIn(Replicated):
     """A stand-in for a user's system. It serves as the client too: ``connect`` returns ``self``.
 
     Keyword arguments replace methods: in ``StandIn(ready=f)``, ``ready`` returns ``f()``.
@@ -134,7 +135,7 @@ async def test_whatever_a_client_raises_is_an_unknown_outcome_and_mistakes_name_
     hook: str, error: BaseException
 ) -> None:
     async with guarded(StandIn(**{hook: raising(error)})) as system:
-        outcome = await GuardedClient(system, NODE).call(Read("x"))
+        outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
     assert isinstance(outcome, Indeterminate)
     assert outcome.reason.startswith(type(error).__name__)
     assert (f"{HERE}:" in outcome.reason) != isinstance(error, asyncio.CancelledError)
@@ -145,9 +146,9 @@ async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_do
     error: Exception,
 ) -> None:
     async with guarded(StandIn(connect=raising(error))) as system:
-        assert await GuardedClient(system, NODE).call(Read("x")) == Failed("no connection: no")
+        assert await GuardedClient(system, NODE, ()).call(Read("x")) == Failed("no connection: no")
     async with guarded(StandIn(call=raising(error))) as system:
-        outcome = await GuardedClient(system, NODE).call(Read("x"))
+        outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert outcome == Indeterminate(f"{type(error).__name__}: no")
         assert system.wrong is None
 
@@ -155,9 +156,9 @@ async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_do
 async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
     closed: list[str] = []
     user_system = StandIn(call=raising(FromLibrary("no")), close=lambda: closed.append("closed"))
-    user_system.refusals = (FromLibrary,)
+    user_system.clients = Clients(refusals=(FromLibrary,))
     async with guarded(user_system) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         assert await client.call(Write("x", 1)) == Failed("FromLibrary: no")
         assert closed == ["closed"]
         assert not client.connected
@@ -194,7 +195,7 @@ class Plain(System):
 async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
     release = threading.Event()
     async with guarded(Plain(release)) as system:
-        one, other = GuardedClient(system, NODE), GuardedClient(system, NODE)
+        one, other = GuardedClient(system, NODE, ()), GuardedClient(system, NODE, ())
         blocked = asyncio.create_task(one.call(Write("x", 1)))
         assert await other.call(Read("x")) == Ok((True,))
         assert await other.call(Read("x")) == Ok((True,))
@@ -210,7 +211,7 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
 async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: set[int]) -> None:
     release = threading.Event()
     async with guarded(Plain(release)) as system, asyncio.timeout(60):
-        clients = [GuardedClient(system, NODE) for _ in range(8)]
+        clients = [GuardedClient(system, NODE, ()) for _ in range(8)]
         await asyncio.gather(*(client.call(Read("x")) for client in clients))
         calls = [
             asyncio.create_task(client.call(Write("x", 1) if n in blocked else Read("x")))
@@ -245,7 +246,7 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
     answer: object, said: str
 ) -> None:
     async with guarded(StandIn(call=lambda: answer)) as system:
-        outcome = await GuardedClient(system, NODE).call(Read("x"))
+        outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert isinstance(outcome, Indeterminate)
         assert said in outcome.reason
         assert said in str(system.wrong)
@@ -253,7 +254,7 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
 
 async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
     async with guarded(StandIn(call=lambda: Ok((True,)))) as system:
-        await GuardedClient(system, NODE).call(CompareAndSet("x", 1, 2))
+        await GuardedClient(system, NODE, ()).call(CompareAndSet("x", 1, 2))
         assert "return the value that was there" in str(system.wrong)
 
 
@@ -261,19 +262,19 @@ async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success()
 async def test_an_answer_may_hold_the_kinds_of_values_that_calls_have_sent(value: object) -> None:
     answers = iter([Ok(), Ok((value,))])  # type: ignore[arg-type]
     async with guarded(StandIn(call=lambda: next(answers))) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         await client.call(Write("x", freeze(value)))
         assert await client.call(Read("x")) == Ok((freeze(value),))
 
 
 async def test_an_identifier_may_be_any_text() -> None:
     async with guarded(StandIn(call=lambda: Ok(("12",)))) as system:
-        assert await GuardedClient(system, NODE).call(GenerateId("x")) == Ok(("12",))
+        assert await GuardedClient(system, NODE, ()).call(GenerateId("x")) == Ok(("12",))
 
 
 async def test_a_list_that_was_read_is_as_good_as_a_tuple() -> None:
     async with guarded(StandIn(call=lambda: Ok([[1, 2]]))) as system:  # type: ignore[arg-type]
-        assert await GuardedClient(system, NODE).call(Read("x")) == Ok(((1, 2),))
+        assert await GuardedClient(system, NODE, ()).call(Read("x")) == Ok(((1, 2),))
 
 
 async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -> None:
@@ -282,7 +283,7 @@ async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -
         system.on_wrong = heard.append
         for number in range(FIRST_CALLS):
             assert system.wrong is None, number
-            await GuardedClient(system, NODE).call(Write("x", 1))
+            await GuardedClient(system, NODE, ()).call(Write("x", 1))
     assert heard == [system.wrong]
     assert "AttributeError: 'Client' has no 'ask'" in heard[0]
     with pytest.raises(UserCodeFailed, match=HERE):
@@ -293,7 +294,7 @@ async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -
 async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Exception) -> None:
     async with guarded(StandIn(call=raising(error))) as system:
         for _ in range(2 * FIRST_CALLS):
-            await GuardedClient(system, NODE).call(Write("x", 1))
+            await GuardedClient(system, NODE, ()).call(Write("x", 1))
     assert system.wrong is None
 
 
@@ -314,7 +315,7 @@ async def test_a_command_that_is_none_is_bad_input(
     monkeypatch.setattr(guarded_system, "COMMAND_MAX_S", 0.1)
     async with guarded(StandIn(command=command)) as system:
         with pytest.raises(UserCodeFailed) as failed:
-            await system.command(NODE)
+            await system.command(NODE, ())
     assert said in str(failed.value)
     assert failed.value.exit_code == 2
 
@@ -322,7 +323,7 @@ async def test_a_command_that_is_none_is_bad_input(
 async def test_several_programs_run_side_by_side_and_the_first_ends_the_node() -> None:
     programs = [["sh", "-c", "exit 7"], ["echo", "it's $one word"], ("echo", 2)]
     async with guarded(StandIn(command=lambda: programs)) as system:
-        words = await system.command(NODE)
+        words = map(str, (await system.command(NODE, ())).words)
     process = await asyncio.create_subprocess_exec(*words, stdout=asyncio.subprocess.PIPE)
     said, _ = await process.communicate()
     assert (process.returncode, sorted(said.splitlines())) == (7, [b"2", b"it's $one word"])
@@ -332,7 +333,7 @@ async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
     no = raising(FromLibrary("no leader"))
     async with guarded(StandIn(leader=no, unsettled=no, ready=no)) as system:
         assert await system.leader([]) is None
-        assert await system.reason(system.system.unsettled, []) == "FromLibrary: no leader"
+        assert (await system.unsettled([])).reason == "FromLibrary: no leader"
         assert await system.unready(NODE) == "FromLibrary: no leader"
         assert system.wrong is None
     async with guarded(StandIn(ready=lambda: None)) as system:
@@ -349,7 +350,7 @@ async def test_a_mistake_in_answering_a_question_is_blamed_on_the_system(hook: s
                 assert await system.leader([]) is None
             else:
                 with pytest.raises(UserCodeFailed, match="unsettled"):
-                    await system.reason(system.system.unsettled, [])
+                    await system.unsettled([])
             assert system.wrong is not None
 
 
@@ -357,7 +358,7 @@ async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_fro
     refused = raising(ConnectionRefusedError("n1 is down"))
     async with guarded(StandIn(leader=refused, unsettled=refused)) as system:
         assert await system.leader([]) is None
-        assert "n1 is down" in (await system.reason(system.system.unsettled, []) or "")
+        assert "n1 is down" in ((await system.unsettled([])).reason or "")
         assert system.wrong is None
 
 
@@ -366,7 +367,7 @@ async def test_a_client_that_does_not_want_to_close_is_left_alone(
 ) -> None:
     monkeypatch.setattr(guarded_client, "CLOSE_MAX_S", 0.1)
     async with guarded(StandIn(close=disobeying)) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         assert await client.call(Read("x")) == Ok((1,))
         await client.close()
         assert system.wrong is None
@@ -377,7 +378,7 @@ async def test_whoever_gives_up_a_call_need_not_wait_for_it() -> None:
     loop = asyncio.get_running_loop()
 
     async with guarded(StandIn(call=lambda: never(begun, loop))) as system:
-        call = asyncio.create_task(GuardedClient(system, NODE).call(Read("x")))
+        call = asyncio.create_task(GuardedClient(system, NODE, ()).call(Read("x")))
         await begun.wait()
         call.cancel()
         with pytest.raises(asyncio.CancelledError):
@@ -410,7 +411,8 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
     user_system.hooks["call"] = lambda: (sent.append("call"), Ok((1,)))[1]  # type: ignore[func-returns-value]
     async with guarded(user_system) as system:
         *retired, last = (
-            RoutedClient(system, {"n0": NODE}, {"n0"}, lambda: "n0", unfinished) for _ in range(3)
+            RoutedClient(system, {"n0": NODE}, lambda _: True, lambda: "n0", unfinished)
+            for _ in range(3)
         )
         for process in retired:
             with pytest.raises(TimeoutError):
@@ -425,11 +427,11 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
 @pytest.mark.parametrize("is_async", [False, True])
 async def test_a_connection_that_never_comes_is_given_up(is_async: bool) -> None:
     user_system = SlowToConnect(is_async=is_async)
-    user_system.connect_timeout_s = 0.01
+    user_system.clients = Clients(connect_timeout_s=0.01)
     async with guarded(user_system) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         assert await client.call(Read("x")) == Failed("no connection within 0.01 s")
-        user_system.connect_timeout_s = 60
+        user_system.clients = Clients(connect_timeout_s=60)
         blocked, user_system.may = user_system.may, threading.Event()
         user_system.may.set()
         assert await client.call(Read("x")) == Ok((1,))
@@ -484,7 +486,7 @@ async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_block
     wrong = asyncio.get_running_loop().create_future()
     async with guarded(StandIn(call=spin)) as system:
         system.on_wrong = wrong.set_result
-        call = asyncio.create_task(GuardedClient(system, NODE).call(Read("x")))
+        call = asyncio.create_task(GuardedClient(system, NODE, ()).call(Read("x")))
         async with asyncio.timeout(60):
             said = await wrong
         release = True
@@ -504,7 +506,7 @@ async def test_tasks_of_theirs_may_raise_what_ends_an_event_loop() -> None:
         return Ok((1,))
 
     async with guarded(StandIn(call=call)) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         assert [await client.call(Read("x")) for _ in range(3)] == [Ok((1,))] * 3
 
 
@@ -513,7 +515,7 @@ async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
     loop = asyncio.get_running_loop()
     user_system = StandIn(call=lambda: never(begun, loop))
     async with guarded(user_system) as system:
-        client = GuardedClient(system, NODE)
+        client = GuardedClient(system, NODE, ())
         call = asyncio.create_task(client.call(Read("x")))
         await begun.wait()
         call.cancel()
@@ -529,7 +531,7 @@ async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: 
     user_system = StandIn()
     vars(user_system)["asked"] = said
     async with guarded(user_system) as system:
-        client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}))
+        client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}), ())
         assert client.asked == "n0"
         await client.call(Read("x"))
         assert client.asked == shown

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.systems import launcher
 from hearsay.systems.interface.node import Node
 from hearsay.systems.interface.system import Client, System
-from hearsay.systems.processes import SystemRunner
 from tests.processes import ROOT, wait_until_dead
 
 pytestmark = pytest.mark.live
@@ -83,9 +83,9 @@ def survivors(mark: str) -> Iterator[int]:
                 yield int(entry.name)
 
 
-def run_of(program: str, path: Path) -> tuple[SystemRunner, str]:
+def run_of(program: str, path: Path) -> tuple[LiveSystem, str]:
     mark = f"mark-of-{path}"
-    return SystemRunner(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
+    return LiveSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
 
 
 @pytest.mark.parametrize(
@@ -128,9 +128,9 @@ async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
     system, mark = run_of(STARTS_OTHERS + LISTENS, tmp_path)
     async with system:
         assert len(list(survivors(mark))) == 3
-        await system.kill(system.nodes[0])
+        await system.nodes.kill(system.names[0])
         assert list(survivors(mark)) == []
-        await system.start(system.nodes[0])
+        await system.nodes.start(system.names[0])
         assert len(list(survivors(mark))) == 3
     assert list(survivors(mark)) == []
 
@@ -144,7 +144,7 @@ async def test_a_node_gets_the_users_python_path_and_no_other(
         monkeypatch.setenv("PYTHONPATH", path)
     system, _ = run_of(f"import os; assert os.getenv('PYTHONPATH') == {path!r}{LISTENS}", tmp_path)
     async with system:
-        assert system.running_nodes()
+        assert system.nodes.processes()
 
 
 async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: Path) -> None:
@@ -159,7 +159,7 @@ async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: 
         async with system:
             (pid,) = survivors(mark)
             assert pid in creators()
-            await system.kill(system.nodes[0])
+            await system.nodes.kill(system.names[0])
             assert pid not in creators()
             assert os.getpid() in creators()
     finally:

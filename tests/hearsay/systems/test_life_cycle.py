@@ -14,16 +14,17 @@ from typing import Any
 
 import pytest
 
-from hearsay import Call, Node, Ok, Outcome, Read, System
+from hearsay import Call, Clients, Controlled, Logs, Node, Ok, Outcome, Read, Replicated, System
 from hearsay.errors import BadInput
 from hearsay.histories.op import ProcessId
+from hearsay.live import system as live_system
+from hearsay.live.system import LiveSystem
 from hearsay.loading import name_of, naming
 from hearsay.nemesis.fault import Kill
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
-from hearsay.systems import life_cycle, processes
+from hearsay.systems import nodes
 from hearsay.systems.file import with_defaults
-from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import RunClock
 from hearsay.workloads.client_options import Contact
 
@@ -64,9 +65,9 @@ class Together(System):
         return Telling(node)
 
 
-class Sharded(Together):
+class Sharded(Together, Replicated):
     roles = {"shard": 1, "router": 2}
-    client_roles = ("router",)
+    clients = Clients(roles=("router",))
 
     def leader(self, nodes: Any) -> str:
         (shard,) = nodes[-1].roles["shard"]
@@ -74,44 +75,44 @@ class Sharded(Together):
 
 
 async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
-    async with SystemRunner(Together(), 2, tmp_path, random.Random(1)) as system:
-        await undo(await inject(Kill(All()), system, random.Random(1)), system)
+    async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+        await undo(await inject(Kill(All()), system.parts, random.Random(1)), system.parts)
         assert await system.unreachable() is None
-        assert [node.starts for node in system._direct] == [2, 2]
+        assert [node.starts for node in system.nodes.all] == [2, 2]
 
 
 @pytest.mark.parametrize("is_killed_again", [False, True])
 async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_killed_again: bool
 ) -> None:
-    monkeypatch.setattr(life_cycle, "LONE_START_MAX_S", 0.2)
+    monkeypatch.setattr(nodes, "LONE_START_MAX_S", 0.2)
     deaths: list[object] = []
-    async with SystemRunner(Together(), 2, tmp_path, random.Random(1)) as system:
-        system.on_death = lambda *death: deaths.append(death)
-        first, second = system.nodes
-        await system.kill(first)
-        await system.kill(second)
-        await system.start(first)
+    async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
+        system.nodes.on_death = lambda *death: deaths.append(death)
+        first, second = system.names
+        await system.nodes.kill(first)
+        await system.nodes.kill(second)
+        await system.nodes.start(first)
         if is_killed_again:
-            await system.kill(first)
+            await system.nodes.kill(first)
             for mark in ("n0-1", "n1-2"):  # The two are now one start apart.
                 (tmp_path / mark).touch()
-        await heal_all(system)
+        await heal_all(system.parts)
         assert await system.unreachable() is None
     assert deaths == []
 
 
 @pytest.mark.parametrize("contact", Contact)
 async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: Contact) -> None:
-    async with SystemRunner(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
-        await system._follow_leader()
+    async with LiveSystem(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
+        await system.follow_leader()
         answers = set()
         for number in range(3):
             client = system.client(ProcessId(number), number)
             answers |= {await client.call(Read("x")) for _ in range(3)}
             await client.close()
         assert answers == {Ok((("n1", "router"),)), Ok((("n2", "router"),))}
-        assert (await inject(Kill(Role("shard")), system, random.Random(1))).nodes == ("n0",)
+        assert (await inject(Kill(Role("shard")), system.parts, random.Random(1))).nodes == ("n0",)
 
 
 def nodes_of(typed: dict[str, int], system: System) -> object:
@@ -132,14 +133,12 @@ def test_roles_fix_the_number_of_nodes() -> None:
         ({}, {"nodes": 5}, "--nodes: .* makes 3 nodes and not 5"),
         ({"roles": ("router", "shard")}, {}, "must give each role at least one node"),
         ({"roles": {"router": 0}}, {}, "must give each role at least one node"),
-        ({"roles": {}}, {}, "client_roles: Wrong has no roles"),
+        ({"roles": {}}, {}, "clients.roles: Wrong has no roles"),
         (
-            {"client_roles": ("ruoter",)},
+            {"clients": Clients(roles=("ruoter",))},
             {},
-            "client_roles: 'ruoter' is unknown; did you mean router",
+            "clients.roles: 'ruoter' is unknown; did you mean router",
         ),
-        ({"client_roles": "router"}, {}, "needs a comma"),
-        ({"connect_timeout_s": "soon"}, {}, "connect_timeout_s is 'soon'"),
         ({"start_timeout_s": 0}, {}, "start_timeout_s is 0"),
     ],
 )
@@ -153,14 +152,14 @@ def test_wrong_roles_and_limits_are_refused(
 async def test_no_node_outlives_another_when_all_are_killed(tmp_path: Path) -> None:
     meeting = threading.Barrier(2)
 
-    class Meeting(Together):
+    class Meeting(Together, Controlled):
         def kill(self, node: Node) -> None:
             del node
             meeting.wait(timeout=15)
 
-    async with SystemRunner(Meeting(), 2, tmp_path, random.Random(1)) as system:
-        await inject(Kill(All()), system, random.Random(1))
-        assert not system.running_nodes()
+    async with LiveSystem(Meeting(), 2, tmp_path, random.Random(1)) as system:
+        await inject(Kill(All()), system.parts, random.Random(1))
+        assert not system.nodes.processes()
 
 
 class Bootstrapped(Together):
@@ -179,33 +178,33 @@ class Bootstrapped(Together):
 
 async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_path: Path) -> None:
     own = Bootstrapped()
-    async with SystemRunner(own, 2, tmp_path, random.Random(1)) as system:
-        first, second = system.nodes
-        await system.kill(first)
-        await system.start(first)
+    async with LiveSystem(own, 2, tmp_path, random.Random(1)) as system:
+        first, second = system.names
+        await system.nodes.kill(first)
+        await system.nodes.start(first)
         assert sorted(own.asked) == ["n0", "n0", "n1"]
         own.asked.clear()
-        await system.kill(first)
-        await system.kill(second)
-        await asyncio.gather(system.start(first), system.start(second))
+        await system.nodes.kill(first)
+        await system.nodes.kill(second)
+        await asyncio.gather(system.nodes.start(first), system.nodes.start(second))
         assert (own.asked[0], sorted(own.asked[1:])) == ("bootstrap of 2", ["n0", "n1"])
 
 
 async def test_a_slow_first_start_extends_the_limits_after_faults(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(processes, "STRANDED_MAX_S", 0)
+    monkeypatch.setattr(live_system, "STRANDED_MAX_S", 0)
     clock, own = RunClock(), Bootstrapped()
 
     def take_an_hour(_: Node) -> None:
         clock.began_at -= 3600 * 10**9
 
     monkeypatch.setattr(own, "ready", take_an_hour)
-    async with SystemRunner(own, 1, tmp_path, random.Random(1), clock=clock) as system:
-        assert system.patience_s >= 2 * 3600
+    async with LiveSystem(own, 1, tmp_path, random.Random(1), clock=clock) as system:
+        assert system.nodes.patience_s >= 2 * 3600
         own.start_timeout_s = 1e-9
-        await system.kill(*system.nodes)
-        await system.start(*system.nodes)
+        await system.nodes.kill(*system.names)
+        await system.nodes.start(*system.names)
         own.asked.clear()
         monkeypatch.setattr(own, "ready", lambda _: False)
         for _ in range(3):
@@ -217,8 +216,8 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
 async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
 ) -> None:
-    monkeypatch.setattr(processes, "STRANDED_MAX_S", 0)
-    monkeypatch.setattr(processes, "PATIENCE_FACTOR", 0)
+    monkeypatch.setattr(live_system, "STRANDED_MAX_S", 0)
+    monkeypatch.setattr(live_system, "PATIENCE_FACTOR", 0)
     unready: set[str] = set()
 
     class Stranded(Bootstrapped):
@@ -226,13 +225,13 @@ async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
             return node.name not in unready
 
     own = Stranded()
-    async with SystemRunner(own, 2, tmp_path, random.Random(1)) as system:
+    async with LiveSystem(own, 2, tmp_path, random.Random(1)) as system:
         unready |= {"n0", "n1"} if is_stranded else {"n0"}
         for _ in range(4):
             assert await system.unreachable()
         assert own.asked.count("bootstrap of 2") == is_stranded
         unready.clear()
-        _, summary, _ = await system.settle(0)
+        summary = (await system.settle(0)).summary
         assert ("bootstrap" in summary) == is_stranded
 
 
@@ -245,14 +244,14 @@ async def test_only_an_exit_by_design_is_followed_by_a_restart(
     exits = f"import signal, sys; signal.signal(signal.SIGUSR1, lambda *_: sys.exit({farewell!r}))"
 
     class Exiting(Together):
-        restarts_after = ("lost .* donor",)
+        logs = Logs(restarts_after=("lost .* donor",))
 
         def command(self, node: Node) -> list[str]:
             if node.starts:
                 loop.call_soon_threadsafe(outcomes.put_nowait, "restart")
             return [sys.executable, "-Sc", exits + WAITS_FOR_ALL, str(node.port())]
 
-    async with SystemRunner(Exiting(), 1, tmp_path, random.Random(1)) as system:
-        system.on_death = lambda *_: outcomes.put_nowait("crash")
-        os.kill(system._first_processes()["n0"], signal.SIGUSR1)
+    async with LiveSystem(Exiting(), 1, tmp_path, random.Random(1)) as system:
+        system.nodes.on_death = lambda *_: outcomes.put_nowait("crash")
+        os.kill(system.nodes.processes()["n0"], signal.SIGUSR1)
         assert await asyncio.wait_for(outcomes.get(), 60) == outcome

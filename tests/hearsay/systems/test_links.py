@@ -13,11 +13,11 @@ import pytest
 
 from hearsay.nemesis import layer
 from hearsay.nemesis.errors import CannotBite
-from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import CLIENTS, Link
-from hearsay.systems.links import Linked
-from hearsay.systems.network import Network
+from hearsay.systems.links import Links
+from hearsay.systems.nodes import Nodes
+from tests.hearsay.systems.test_file import Base
 from tests.nemesis.proxy.cluster import Cluster
 from tests.nemesis.proxy.conftest import cluster
 
@@ -26,13 +26,9 @@ __all__ = ["cluster"]
 AB = Link("a", "b")
 
 
-class System(Linked):
-    def __init__(self, layer: ProxyLayer) -> None:
-        self._network = cast("Network", SimpleNamespace(links=layer))
-
-
 async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:
-    system = System(cluster.layer)
+    nodes = SimpleNamespace(guarded=SimpleNamespace(system=Base()), processes=dict)
+    system = Links(cluster.layer, cast("Nodes", nodes))
     await cluster.connect(CLIENTS, "b")
     with pytest.raises(
         CannotBite, match=r"must use the addresses of Node\.address_of.*--network hosts"

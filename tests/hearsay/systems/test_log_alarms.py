@@ -1,11 +1,10 @@
-"""A log line that matches ``log_alarms`` is reported once, when the line is complete."""
+"""A log line that matches ``Logs.alarms`` is reported once, when the line is complete."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from hearsay.systems.log_alarms import Alarm, LogWatch
-from hearsay.systems.logs import LogFollower
+from hearsay.systems.logs import Alarm, LogFollower, LogWatch
 
 
 def test_each_line_is_reported_once_for_each_node(tmp_path: Path) -> None:
@@ -30,7 +29,6 @@ def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log"}
     watch = LogWatch(LogFollower(logs), ("panic:",))
     logs["n0"].write_text("panic: my files are damaged\n")
-    assert list(watch.look(later=("n0",))) == []
     watch.skip("n0")
     assert list(watch.look()) == []
     with logs["n0"].open("a") as log:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import hearsay
-from hearsay import LogEntry, Node, Status
+from hearsay import LogEntry, Node, Replicated, Status
 from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.journal import read_polls
 from tests.hearsay.systems.sets_on_disk import SetsOnDisk
@@ -15,7 +15,7 @@ from tests.hearsay.systems.sets_on_disk import SetsOnDisk
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
-class Forked(SetsOnDisk):
+class Forked(SetsOnDisk, Replicated):
     """Each start begins a term, and changes the first entry of the log."""
 
     def status(self, node: Node) -> Status:
@@ -25,7 +25,7 @@ class Forked(SetsOnDisk):
         return [LogEntry(1, 1, node.starts)]
 
 
-class Taciturn(SetsOnDisk):
+class Taciturn(SetsOnDisk, Replicated):
     def status(self, node: Node) -> Status:
         del node
         return Status()

@@ -7,18 +7,18 @@ import itertools
 import threading
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hearsay import LogEntry, Node, Status, System
+from hearsay import LogEntry, Node, Replicated, Status
 from hearsay.histories.cluster.poll import LogPoll, NodePoll, StatusPoll
 from hearsay.histories.op import SECOND, Nanos
 from hearsay.mistakes import UserCodeFailed
 from hearsay.systems import polling
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.member import Member
 from hearsay.systems.polling import HANGING_MAX, Polling
 from hearsay.wall_clock import pause
 
@@ -32,18 +32,25 @@ def _without_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(polling, "DYING_MAX_S", 0)
 
 
+@dataclass
+class Member:
+    node: Node
+    running: bool = True
+    is_awake: bool = True
+
+
 class Cluster:
     """Two nodes of a system with these ``methods``, on a clock that ticks when it is read."""
 
     def __init__(self, methods: dict[str, Any]) -> None:
         own = {name: staticmethod(it) if callable(it) else it for name, it in methods.items()}
-        self.guarded = GuardedSystem(type("Mine", (System,), {"connect": None, **own})())
+        self.guarded = GuardedSystem(type("Mine", (Replicated,), {"connect": None, **own})())
         ticks = itertools.count(step=SECOND)
         self.polling = Polling(self.guarded, lambda: Nanos(next(ticks)))
         self.polls: list[NodePoll] = []
         self.polling.on_poll = self.polls.append
         nodes = (Node(name=name, ports={}, directory=Path()) for name in ("n0", "n1"))
-        self.members = [Member(self.guarded, node) for node in nodes]
+        self.members = [Member(node) for node in nodes]
 
     def of(self, node: str) -> list[NodePoll]:
         return [poll for poll in self.polls if poll.node == node]
@@ -170,7 +177,7 @@ async def test_answer_that_outlasts_a_restart_is_dropped() -> None:
 async def test_leader_is_the_waking_node_that_leads_the_highest_term() -> None:
     async with polled(status=lambda at: Status(term=int(at.name[1]), role="Primary")) as cluster:
         await until(lambda: cluster.polling.leader() == "n1" and cluster.of("n0"))
-        await cluster.members[1].pause()
+        cluster.members[1].is_awake = False
         assert cluster.polling.leader() == "n0"
 
 
@@ -228,7 +235,7 @@ async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:
         return Status(term=int(""))
 
     async def die(node: Node) -> None:
-        await cluster.members[int(node.name[1])].kill()
+        cluster.members[int(node.name[1])].running = False
 
     loop = asyncio.get_running_loop()
     async with polled(status=status) as cluster:

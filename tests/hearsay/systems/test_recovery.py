@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Client, Node, System
+from hearsay import Client, Node, Replicated, System
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.systems import life_cycle
-from hearsay.systems.processes import SystemRunner
+from hearsay.systems import nodes
 
 pytestmark = pytest.mark.live
 
@@ -45,34 +45,34 @@ class Recovering(System):
 
 async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
     recovering = Recovering()
-    async with SystemRunner(recovering, 1, tmp_path, random.Random(1)) as system:
-        (node,) = system.nodes
-        await system.kill(node)
+    async with LiveSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+        (node,) = system.names
+        await system.nodes.kill(node)
         recovering.refusals_left = 3
-        await system.start(node)
+        await system.nodes.start(node)
         assert recovering.refusals_left == 0
 
 
 async def test_a_node_that_never_recovers_does_not_stop_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(life_cycle, "RECOVERY_MAX_S", 0)
+    monkeypatch.setattr(nodes, "RECOVERY_MAX_S", 0)
     recovering = Recovering()
-    async with SystemRunner(recovering, 1, tmp_path, random.Random(1)) as system:
-        (node,) = system.nodes
-        await system.kill(node)
+    async with LiveSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+        (node,) = system.names
+        await system.nodes.kill(node)
         recovering.refusals_left = 1_000_000
-        await system.start(node)
+        await system.nodes.start(node)
         assert recovering.refusals_left > 0
 
 
 async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
-    class Misled(Recovering):
+    class Misled(Recovering, Replicated):
         def leader(self, nodes: Sequence[Node]) -> str:
             return nodes[0].address_of("n0")
 
-    async with SystemRunner(Misled(), 1, tmp_path, random.Random(1)) as system:
-        assert await system.leader() is None
+    async with LiveSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
+        assert await system.nodes.leader() is None
         assert "the nodes are n0" in str(system.guarded.wrong)
 
 
@@ -105,17 +105,17 @@ async def test_a_node_that_ends_before_the_run_says_why(
     tmp_path: Path, script: str, said: str
 ) -> None:
     with pytest.raises(ProcessFailed, match=said) as failed:
-        await SystemRunner(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
+        await LiveSystem(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
     assert "earlier process" not in str(failed.value)
 
 
 async def test_the_end_of_a_fault_says_if_the_node_died_while_starting(tmp_path: Path) -> None:
     scripted, kill = Scripted(LISTENS), Kill(All())
     scripted.refusals_left = 0
-    async with SystemRunner(scripted, 1, tmp_path, random.Random(1)) as system:
-        await kill.do(system.nodes[0], system)
-        assert (await kill.undo(system.nodes, system)).words == "restarted n0"
-        await kill.do(system.nodes[0], system)
+    async with LiveSystem(scripted, 1, tmp_path, random.Random(1)) as system:
+        await kill.do(system.names, system.parts)
+        assert (await kill.undo(system.names, system.parts)).words == "restarted n0"
+        await kill.do(system.names, system.parts)
         scripted.script = LISTENS.replace("while True", "for _ in range(3)")
         scripted.refusals_left = 1_000_000
-        assert (await kill.undo(system.nodes, system)).words == "n0 died while starting"
+        assert (await kill.undo(system.names, system.parts)).words == "n0 died while starting"

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Client, Node, System
+from hearsay import Client, Node, Settling, System
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.control import Link
-from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
@@ -76,9 +76,9 @@ class Greeters(System):
 
 async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Path) -> None:
     greeters = Greeters()
-    async with SystemRunner(greeters, 3, tmp_path, random.Random(1)) as system:
+    async with LiveSystem(greeters, 3, tmp_path, random.Random(1)) as system:
         assert len({tuple(addresses) for addresses in greeters.greetings.values()}) == 1
-        for one, other in combinations(system.nodes, 2):
-            broken = await system.reset([Link(one, other)])
+        for one, other in combinations(system.names, 2):
+            broken = await system.parts.links.reset([Link(one, other)])
             assert broken.words == "broke 2 connections", "each has greeted the other"
-        assert await system.settle(60) == (True, "every node serves", ())
+        assert await system.settle(60) == Settling(summary="every node serves")

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Call, Failed, Node, Ok, Outcome, Wait, Write
+from hearsay import Call, Clients, Failed, Node, Ok, Outcome, Settling, Wait, Write
 from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.control import CLIENTS
-from hearsay.systems.processes import SystemRunner
 from hearsay.workloads.client_options import Contact
 from tests.hearsay.live.test_own_trouble import Idle
 
@@ -22,7 +22,7 @@ class Redirected(Idle):
     """A system whose clients end up at n1."""
 
     def __init__(self, *, smart: bool) -> None:
-        self.smart_clients = smart
+        self.clients = Clients(smart=smart)
         self.connected: list[Node] = []
         self.asked = ""
 
@@ -41,10 +41,8 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
     tmp_path: Path, smart: bool
 ) -> None:
     system = Redirected(smart=smart)
-    async with SystemRunner(
-        system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING
-    ) as nodes:
-        await nodes.kill(nodes.nodes[0])
+    async with LiveSystem(system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING) as nodes:
+        await nodes.nodes.kill(nodes.names[0])
         client = nodes.client(ProcessId(7), 0)
         first, second = [await client.call(Write("k", value)) for value in (1, 2)]
         assert (isinstance(first, Failed), second, client.asked) == (not smart, Ok(), "n1")
@@ -57,18 +55,13 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
 
 
 class Stuck(Idle):
-    def unsettled(self, nodes: Sequence[Node]) -> str:
-        return f"{nodes[0].name} lags"
-
-    def disconnected(self, nodes: Sequence[Node]) -> None:
-        del nodes
-
-    def waits(self, nodes: Sequence[Node]) -> list[Wait]:
-        return [Wait(nodes[0].name, (), "it waits for its disk")]
+    def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        name = nodes[0].name
+        return Settling(reason=f"{name} lags", waits=(Wait(name, (), "it waits for its disk"),))
 
 
 async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
-    async with SystemRunner(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
+    async with LiveSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
         assert await nodes.unreachable() is None
         waits = (Wait("n0", (), "it waits for its disk"),)
-        assert await nodes.settle(0) == (False, "n0 lags", waits)
+        assert await nodes.settle(0) == Settling(reason="n0 lags", waits=waits)

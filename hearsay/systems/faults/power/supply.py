@@ -22,11 +22,11 @@ from hearsay.mounts import walk
 from hearsay.nemesis.globs import matches
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.system_under_test.processes import tree
-from hearsay.systems.faults.globs import name_in
+from hearsay.systems.faults.named_files import name_in
 from hearsay.systems.faults.power.durable_copy import DurableCopy
 from hearsay.systems.faults.power.inodes import Inode, inode_of, status_of
 from hearsay.systems.faults.power.page_cache import PageCache
-from hearsay.systems.interface.system import System
+from hearsay.systems.interface.settings import ALL_FILES, Files
 from hearsay.systems.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.systems.supervisor.filter import Trap, traps_of
 from hearsay.systems.supervisor.handler import Answer, Decision, Hold
@@ -75,16 +75,16 @@ async def fail_together(supplies: Sequence[PowerSupply]) -> None:
 class PowerSupply:
     """The power of one node over all its lives: a ``Handler``.  Any thread may call its methods."""
 
-    def __init__(self, directory: Path, system: System, *, syncs_fail: bool = False) -> None:
-        """Supply the node of ``system`` whose files are in ``directory``.
+    def __init__(self, directory: Path, files: Files, *, syncs_fail: bool = False) -> None:
+        """Supply the node whose ``files`` are in ``directory``.
 
         If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
         """
         self.traps: Final = (*_TRAPS, *(_PAST_THE_CACHE if syncs_fail else ()))
         self._directory = directory = directory.resolve()
-        self._patterns = tuple(system.files)
+        self._patterns = tuple(files.durable)
         self._cache = PageCache(
-            directory, self._is_chosen, monotonic_seconds, loses_entries=system.syncs_directories
+            directory, self._is_chosen, monotonic_seconds, loses_entries=files.syncs_directories
         )
         self._lock = threading.Lock()
         self._syncs_fail = syncs_fail
@@ -258,7 +258,7 @@ class PowerSupply:
         if path.is_relative_to(self._directory):
             name = name_in(self._directory, str(path))
             return name is not None and any(matches(name, glob) for glob in self._patterns)
-        if self._patterns == System.files:  # The data may be anywhere.
+        if self._patterns == ALL_FILES:  # The data may be anywhere.
             return path != self._directory.with_suffix(".jsonl") and not _SCRATCH.search(str(path))
         links = (link for link, it in walk(self._directory).items() if stat.S_ISLNK(it.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)

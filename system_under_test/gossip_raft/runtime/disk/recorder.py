@@ -12,7 +12,6 @@ import msgspec
 from msgspec.structs import replace
 
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.system_under_test.gossip_raft.ports import Clock
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 
 _ENCODER: Final = msgspec.json.Encoder()
@@ -28,7 +27,7 @@ class TraceRecorder:
     def __init__(
         self,
         file: Path,
-        clock: Clock,
+        now: Callable[[], int],
         on_error: Callable[[StorageError], None],
         make_room: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -42,7 +41,7 @@ class TraceRecorder:
         self._make_room = make_room
         self._name = file
         self._on_error = on_error
-        self._clock = clock
+        self._now = now
         try:
             self._file = os.open(file, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
             _cut_unfinished_line(self._file)
@@ -56,7 +55,7 @@ class TraceRecorder:
             StorageError: The disk is full or fails; ``on_error`` has been called. The node must
                 then not carry out the effects that the events describe.
         """
-        at = self._clock.now()
+        at = self._now()
         lines = _ENCODER.encode_lines([replace(event, at=at) for event in events])
         try:
             self._write(lines)

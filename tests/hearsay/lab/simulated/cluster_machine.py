@@ -21,6 +21,7 @@ from hearsay.lab.simulated.run import CORRECT
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.parts import Parts
 from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.client_session import Ending, SessionTimeouts
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
@@ -83,7 +84,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self._step(f"{fault}")
         rng = derive(seed, "injection")
         try:
-            self.held.append(done(inject(fault, self._cluster, rng, self.held)))
+            self.held.append(done(inject(fault, Parts.of(self._cluster), rng, self.held)))
         except NemesisError:
             return  # This cluster cannot have that partition, or the fault finds no node to hit.
 
@@ -92,13 +93,13 @@ class ClusterMachine(RuleBasedStateMachine):
     def undo(self, number: int) -> None:
         injected = self.held.pop(number % len(self.held))
         self._step(f"undo {injected.fault}")
-        done(undo(injected, self._cluster))
+        done(undo(injected, Parts.of(self._cluster)))
 
     @rule()
     def heal(self) -> None:
         self._step("heal all")
         self.held.clear()
-        done(heal_all(self._cluster))
+        done(heal_all(Parts.of(self._cluster)))
 
     @rule(milliseconds=st.sampled_from((5, 50, 700)))
     def wait(self, milliseconds: int) -> None:
@@ -123,7 +124,7 @@ class ClusterMachine(RuleBasedStateMachine):
     def teardown(self) -> None:
         if self.cluster is None or self.monitor.anomalies() or self.deaths:
             return
-        done(heal_all(self._cluster))
+        done(heal_all(Parts.of(self._cluster)))
         scheduler = self._cluster.scheduler
         patience = scheduler.now + PATIENCE_NS
         problem: str | None = ""

@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Node, System
+from hearsay import Node, Settling, System
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import (
     Fault,
     FillDisk,
@@ -29,10 +30,9 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.names import NodeId
-from hearsay.systems.faults import crash_points, damage
+from hearsay.systems.definition import with_settings
+from hearsay.systems.faults import crash_points, disks
 from hearsay.systems.file import load_system
-from hearsay.systems.interface.settings import with_settings
-from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import pause
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
@@ -43,7 +43,7 @@ SYSTEM = ROOT / "tests" / "hearsay" / "systems" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
 
 
-class Watched(SystemRunner):
+class Watched(LiveSystem):
     """A system with helpers to read the set at key "k1" on a node, and to add elements to it.
 
     ``deaths`` gets a string with the node's name and exit status whenever a node's process dies.
@@ -52,7 +52,7 @@ class Watched(SystemRunner):
     deaths: tuple[str, ...] = ()
 
     def pid(self, node: str) -> int:
-        return self._first_processes()[node]
+        return self.nodes.processes()[node]
 
     async def read(self, node: int) -> tuple[int, ...]:
         client = self.client(ProcessId(0), node)
@@ -82,7 +82,7 @@ async def sets(
         def died(node: str, status: str, _: tuple[str, ...]) -> None:
             running.deaths += (f"{node} {status}",)
 
-        running.on_death = died
+        running.nodes.on_death = died
         for number in range(nodes):
             assert await running.add(number, *ELEMENTS)
         yield running
@@ -91,10 +91,10 @@ async def sets(
 
 async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path) -> None:
     async with sets(tmp_path) as system:
-        flipped = await inject(FlipBit(All()), system, random.Random(1))
+        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
         assert flipped.effect
         assert "flipped bit" in flipped.detail
-        did = await undo(flipped, system)
+        did = await undo(flipped, system.parts)
         assert did.effect
         assert did.words.startswith("n0 refused to start, so the damage was undone: n0 ended with")
         assert did.words.endswith("is damaged"), "the node's last line"
@@ -103,8 +103,8 @@ async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path
 
 async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
     async with sets(tmp_path, checksums="no") as system:
-        flipped = await inject(FlipBit(All()), system, random.Random(1))
-        assert (await undo(flipped, system)).words == "n0 started despite its damaged files"
+        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
+        assert (await undo(flipped, system.parts)).words == "n0 started despite its damaged files"
         assert await system.read(0) != tuple(ELEMENTS)
 
 
@@ -112,16 +112,16 @@ async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> Non
 async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=3, checksums="no") as system:
         for fault in (FlipBit(Named((NodeId("n1"),))), RestoreFile(All()), ZeroBlock(AnyNode())):
-            done = await inject(fault, system, random.Random(1))
+            done = await inject(fault, system.parts, random.Random(1))
             assert done.nodes == ("n1",)
-            await undo(done, system)
+            await undo(done, system.parts)
         assert await system.read(0) == await system.read(2) == tuple(ELEMENTS)
 
 
 async def test_a_lost_disk_makes_the_next_start_a_first_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(damage, "STEADY_S", 0)
+    monkeypatch.setattr(disks, "STEADY_S", 0)
     async with sets(tmp_path) as system:
         kind, asked = type(system.guarded.system), list[Node]()
         command = kind.command
@@ -131,7 +131,9 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
             return command(self, node)
 
         monkeypatch.setattr(kind, "command", noting)
-        assert (await undo(await inject(LoseDisk(All()), system, random.Random(1)), system)).effect
+        assert (
+            await undo(await inject(LoseDisk(All()), system.parts, random.Random(1)), system.parts)
+        ).effect
         assert [(node.starts, node.wipes) for node in asked] == [(0, 1)]
         assert await system.read(0) == ()
 
@@ -149,12 +151,15 @@ async def test_a_damaged_node_may_die_later(
 ) -> None:
     async with sets(tmp_path, nodes=2, checksums="no") as system:
         notes = asyncio.Queue[str]()
-        system.on_note = notes.put_nowait
-        await undo(await inject(fault(Named((NodeId("n1"),))), system, random.Random(1)), system)
+        system.disks.on_note = notes.put_nowait
+        await undo(
+            await inject(fault(Named((NodeId("n1"),))), system.parts, random.Random(1)),
+            system.parts,
+        )
         os.kill(system.pid("n1"), signal.SIGKILL)
         note = await asyncio.wait_for(notes.get(), 30)
         assert note.startswith(f"n1 exited with damaged files, so {outcome}")
-        assert await system.settle(30) == (True, state, ())
+        assert await system.settle(30) == Settling(summary=state)
         assert await system.read(1) == tuple(ELEMENTS), "from n0, if n1 stays down"
 
 
@@ -163,23 +168,23 @@ async def test_an_unfinished_write_is_cut_off(
 ) -> None:
     monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
     async with sets(tmp_path, faults=[TearLog(All())]) as system:
-        tearing = asyncio.create_task(inject(TearLog(All()), system, random.Random(1)))
-        while system._crashes[NodeId("n0")]._point is None:
+        tearing = asyncio.create_task(inject(TearLog(All()), system.parts, random.Random(1)))
+        while system.disks._crashes[NodeId("n0")]._point is None:
             await pause(0)
         assert not await system.add(0, 50)
         torn = await tearing
         assert re.fullmatch(r"n0 crashed after \d+ bytes? of a write of sets.log", torn.detail)
-        assert (await undo(torn, system)).effect
+        assert (await undo(torn, system.parts)).effect
         assert await system.read(0) == tuple(ELEMENTS)
 
 
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
     async with sets(tmp_path, faults=[FillDisk(All())]) as system:
-        unused = await inject(FillDisk(All()), system, random.Random(1))
-        assert (await undo(unused, system)).effect is False
-        full = await inject(FillDisk(All()), system, random.Random(1))
+        unused = await inject(FillDisk(All()), system.parts, random.Random(1))
+        assert (await undo(unused, system.parts)).effect is False
+        full = await inject(FillDisk(All()), system.parts, random.Random(1))
         assert not await system.add(0, 50)
-        did = await undo(full, system)
+        did = await undo(full, system.parts)
         assert did.effect
         assert did.words.startswith("repaired the disk of n0; calls that failed: 1, first write of")
         assert await system.add(0, 51)

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.systems.faults.named_files import BLOCK, OUTPUT, SPARED, NamedFiles, content_size
+from hearsay.systems.faults.named_files import BLOCK, SPARED, NamedFiles, content_size
+from hearsay.systems.interface.node import OUTPUT
 
 PATTERNS = ("wal/*.wal", "*.log")
 TEXT = b'["k1", 23]\n'

@@ -14,7 +14,8 @@ from typing import Any
 
 import pytest
 
-from hearsay import Client, Node, System, fault
+from hearsay import Client, Controlled, Node, Reconfigurable, System, fault
+from hearsay.live.system import LiveSystem
 from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.fault import Custom, Fault, FlappingPrimary, Isolate, Pause, RemoveNode
@@ -22,14 +23,13 @@ from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 from hearsay.systems.faults import operator
-from hearsay.systems.processes import SystemRunner
 
 pytestmark = pytest.mark.live
 
 N0, N1 = Named((NodeId("n0"),)), Named((NodeId("n1"),))
 
 
-class Elsewhere(System):
+class Elsewhere(Reconfigurable, Controlled):
     """Nodes that are one listening socket, and a record of what is done to them."""
 
     roles = {"router": 1, "shard": 2}
@@ -96,12 +96,12 @@ class Elsewhere(System):
         self.do("unlock", node)
 
 
-def running(made: System, directory: Path) -> SystemRunner:
-    return SystemRunner(made, 3, directory, random.Random(1))
+def running(made: System, directory: Path) -> LiveSystem:
+    return LiveSystem(made, 3, directory, random.Random(1))
 
 
-async def hit(system: SystemRunner, what: Fault, *held: Injected) -> Injected:
-    return await inject(what, system, random.Random(1), held)
+async def hit(system: LiveSystem, what: Fault, *held: Injected) -> Injected:
+    return await inject(what, system.parts, random.Random(1), held)
 
 
 async def test_a_fault_hits_the_nodes_that_it_does_not_miss(tmp_path: Path) -> None:
@@ -125,7 +125,7 @@ async def test_a_generator_is_undone_once(tmp_path: Path, name: str, end: str) -
         with pytest.raises(Missed, match="already"):
             await hit(system, Custom(N0, name))
         if end != "exit":
-            await (undo(did, system) if end == "undo" else heal_all(system))
+            await (undo(did, system.parts) if end == "undo" else heal_all(system.parts))
             assert made.done == ["lock n0", "unlock n0"]
     assert made.done == ["lock n0", "unlock n0"]
     assert system.guarded.wrong is None
@@ -136,8 +136,8 @@ async def test_undoing_waits_for_a_node_that_is_out_of_action(tmp_path: Path) ->
         did = await hit(system, Custom(N0, "lock"))
         await hit(system, Pause(N0))
         with pytest.raises(Missed, match="undone at the end"):
-            await undo(did, system)
-        await heal_all(system)
+            await undo(did, system.parts)
+        await heal_all(system.parts)
         assert made.done == ["lock n0", "resume n0", "unlock n0"]
 
 
@@ -188,7 +188,7 @@ async def test_a_mistake_is_blamed_with_its_line(
     made = type("Wrong", (Elsewhere,), {"wrong": fault(method)})()
     async with running(made, tmp_path) as system:
         with pytest.raises(Missed):
-            await undo(await hit(system, Custom(N0, "wrong")), system)
+            await undo(await hit(system, Custom(N0, "wrong")), system.parts)
     assert said in str(system.guarded.wrong)
     system.guarded.has_answered = True  # Even a history with answers gets no verdict.
     with pytest.raises(UserCodeFailed, match=r"test_operator\.py:"):
@@ -198,9 +198,9 @@ async def test_a_mistake_is_blamed_with_its_line(
 async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> None:
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"add n0", "remove n1"}
-        assert (await undo(await hit(system, RemoveNode(N0)), system)).effect
+        assert (await undo(await hit(system, RemoveNode(N0)), system.parts)).effect
         assert (await hit(system, RemoveNode(N1))).effect is False
-        await heal_all(system)
+        await heal_all(system.parts)
     assert made.done == ["remove n0", "add n0", "add n1"]
 
 
@@ -215,7 +215,7 @@ async def test_overlapping_partitions_end_one_by_one(tmp_path: Path) -> None:
         first = await hit(system, Isolate(N0))
         assert made.cuts == {"0>1", "1>0", "0>2", "2>0"}
         await hit(system, Isolate(N1))
-        assert (await undo(first, system)).effect
+        assert (await undo(first, system.parts)).effect
         assert made.cuts == {"0>1", "1>0", "1>2", "2>1"}
     assert made.cuts == set()
 
@@ -227,5 +227,5 @@ async def test_flapping_isolates_the_nodes_in_turn(tmp_path: Path) -> None:
         made.on_cut = lambda: made.cuts == last and loop.call_soon_threadsafe(moved.set)
         did = await hit(system, FlappingPrimary(Nanos(10 * MS)))
         await asyncio.wait_for(moved.wait(), 20)
-        await undo(did, system)
+        await undo(did, system.parts)
         assert made.cuts == set()

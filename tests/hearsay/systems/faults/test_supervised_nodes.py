@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Add, Node, Ok, Read
+from hearsay import Add, Logs, Node, Ok, Read
 from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
 from hearsay.loop_errors import LoopErrors
 from hearsay.nemesis.fault import CrashAt, FailSync, Fault, FillDisk, ReadOnlyDisk
 from hearsay.nemesis.inject import inject, undo
@@ -22,7 +23,6 @@ from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.systems.faults.faulty_disk import FaultyDisk
-from hearsay.systems.processes import SystemRunner
 from hearsay.wall_clock import monotonic_ns
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.systems.sets_on_disk import SetsOnDisk
@@ -35,16 +35,16 @@ N0 = NodeId("n0")
 
 class Fragile(SetsOnDisk):
     stays = False
-    log_alarms = ("cannot be written", "Error")
+    logs = Logs(alarms=("cannot be written", "Error"))
 
 
 @asynccontextmanager
-async def suffering(directory: Path, fault: Fault) -> AsyncIterator[SystemRunner]:
+async def suffering(directory: Path, fault: Fault) -> AsyncIterator[LiveSystem]:
     """Run a node that holds the element 1; require that it is blamed for nothing."""
     require_supervisor()
     blamed: list[object] = []
-    async with SystemRunner(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
-        system.on_death = lambda *why: blamed.append(why)
+    async with LiveSystem(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
+        system.nodes.on_death = lambda *why: blamed.append(why)
         system.on_alarm = lambda *why: blamed.append(why)
         assert await ask(system, Add("k1", 1)) == Ok()
         yield system
@@ -52,13 +52,13 @@ async def suffering(directory: Path, fault: Fault) -> AsyncIterator[SystemRunner
     assert not blamed
 
 
-def process_of(system: SystemRunner) -> ChildProcess:
-    process = system._members[N0].process
+def process_of(system: LiveSystem) -> ChildProcess:
+    process = system.nodes._members[N0].process
     assert process is not None
     return process
 
 
-async def ask(system: SystemRunner, call: Add | Read) -> object:
+async def ask(system: LiveSystem, call: Add | Read) -> object:
     client = system.client(ProcessId(0), 0)
     try:
         return await client.call(call)
@@ -77,10 +77,10 @@ async def test_a_node_that_dies_of_a_fault_is_restarted(
     tmp_path: Path, fault: Fault, said: str
 ) -> None:
     async with suffering(tmp_path, fault) as system:
-        injected = await inject(fault, system, random.Random(1))
+        injected = await inject(fault, system.parts, random.Random(1))
         assert await ask(system, Add("k1", 2)) != Ok()
         await process_of(system).ended()
-        did = await undo(injected, system)
+        did = await undo(injected, system.parts)
         assert did.effect
         assert did.words.endswith(said)
         assert await ask(system, Read("k1")) == Ok(((1,),))
@@ -100,16 +100,16 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
     require_supervisor()
     fault, blamed, stays = FillDisk(All()), list[str](), Fragile()
     stays.stays = True
-    async with SystemRunner(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
-        system.on_death = lambda *_: blamed.append("death")
+    async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
+        system.nodes.on_death = lambda *_: blamed.append("death")
         system.on_alarm = lambda *_: blamed.append("alarm")
-        injected = await inject(fault, system, random.Random(1))
+        injected = await inject(fault, system.parts, random.Random(1))
         assert await ask(system, Add("k1", 1)) != Ok()
         sent_ns = monotonic_ns()
-        await undo(injected, system)
+        await undo(injected, system.parts)
         assert await ask(system, Read("k1")) == Ok(((),))  # The node is done with logging.
         await system.settle(0)
-        system.acknowledged(N0, monotonic_ns() if has_recovered else sent_ns)
+        system.disks.acknowledged(N0, monotonic_ns() if has_recovered else sent_ns)
         process_of(system).note(line)
         await system.settle(0)
         assert bool(system.excuse(N0)) != is_blamed
@@ -117,7 +117,7 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         await process_of(system).ended()
         assert blamed == ["alarm", "death"] * is_blamed
         assert bool(system.excuse(N0)) == is_blamed, "so the death is at most inconclusive"
-        assert list(system.starting()) == [N0] * (not is_blamed)
+        assert list(system.nodes.starting()) == [N0] * (not is_blamed)
 
 
 class NeedsIoUring(SetsOnDisk):
@@ -138,11 +138,12 @@ def test_a_start_that_fails_after_a_side_effect_is_inconclusive(tmp_path: Path) 
 
 async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:
     async with suffering(tmp_path, fault := ReadOnlyDisk(All())) as system:
-        injected = await inject(fault, system, random.Random(1))
-        await system.kill(N0)
-        await system.start(N0)
+        injected = await inject(fault, system.parts, random.Random(1))
+        system.nodes.holds.clear()
+        await system.nodes.kill(N0)
+        await system.nodes.start(N0)
         assert await system.unreachable() is not None
-        assert "of sets.log (EROFS)" in (await undo(injected, system)).words
+        assert "of sets.log (EROFS)" in (await undo(injected, system.parts)).words
         assert await ask(system, Read("k1")) == Ok(((1,),))
 
 

@@ -16,10 +16,11 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay import Call, Node, Ok, Outcome, Read, System
+from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.names import NodeId
@@ -28,7 +29,6 @@ from hearsay.systems.guarded import GuardedSystem
 from hearsay.systems.hosts.host import HARNESS, on
 from hearsay.systems.hosts.isolation import isolated
 from hearsay.systems.hosts.network import Hosts, why_no_hosts
-from hearsay.systems.processes import SystemRunner
 from hearsay.systems.user_code import UserThread
 from hearsay.workers import spread
 from tests.hearsay.cli.hearsay import hearsay_here
@@ -90,19 +90,19 @@ def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_pat
     links = [Link(CLIENTS, N0), Link(N0, CLIENTS)]
 
     async def main() -> None:
-        async with SystemRunner(Tellers(), 2, tmp_path, random.Random(1)) as system:
-            await system.kill(N0)
+        async with LiveSystem(Tellers(), 2, tmp_path, random.Random(1)) as system:
+            await system.nodes.kill(N0)
             assert "n0: nothing listens on 10.77.0.10:53" in str(await system.unreachable())
-            await system.start(N0)
+            await system.nodes.start(N0)
             client = system.client(ProcessId(0), 0)
             assert await client.call(Read("k")) == Ok(("n0 clients",))
-            await system.impose(links, Cut())
-            assert await system.settle(0) == (True, "n0 hearsay, n1 hearsay", ())
-            assert not (await system.lift(links, Cut())).effect
-            await system.impose(links, Cut())
+            await system.parts.links.impose(links, Cut())
+            assert await system.settle(0) == Settling(summary="n0 hearsay, n1 hearsay")
+            assert not (await system.parts.links.lift(links, Cut())).effect
+            await system.parts.links.impose(links, Cut())
             with socket.socket(type=socket.SOCK_DGRAM) as near:
                 near.sendto(b"?", (N0, 53))
-            assert (await system.lift(links, Cut())).effect
+            assert (await system.parts.links.lift(links, Cut())).effect
             await client.close()
 
     before = Path("/etc/hosts").read_bytes(), socket.gethostname(), socket.if_nameindex()
@@ -131,7 +131,7 @@ async def where_in_thread() -> str:
 def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks: bool) -> None:
     async def main() -> object:
         system, hosts = Tellers(), Hosts([], (), random.Random(1))
-        system.never_blocks = never_blocks
+        system.clients = Clients(never_blocks=never_blocks)
         guarded = GuardedSystem(system, hosts.host(HARNESS), hosts.host(CLIENTS))
         guarded.open()
         return {
@@ -199,7 +199,7 @@ def test_machine_that_denies_namespaces_is_refused_before_the_run(
     assert not list(tmp_path.iterdir())
 
 
-class Elsewhere(System):
+class Elsewhere(Controlled):
     def address(self, node: Node) -> str:
         return f"{node.name}:1"
 

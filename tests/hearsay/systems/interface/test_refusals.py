@@ -11,7 +11,7 @@ from enum import Enum
 
 import pytest
 
-from hearsay.systems.interface.refusals import is_refusal
+from hearsay import Clients
 
 
 class Driver(Exception):
@@ -59,4 +59,4 @@ REFUSALS = ("40001", 1213, "NOREPLICAS", "ABORTED", 47, KeyError)
     ids=repr,
 )
 def test_a_refusal_is_known_by_its_class_or_code(error: Exception, is_one: bool) -> None:
-    assert is_refusal(error, REFUSALS) == is_one
+    assert Clients(refusals=REFUSALS).is_refusal(error) == is_one

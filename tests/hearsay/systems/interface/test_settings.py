@@ -10,7 +10,7 @@ import pytest
 
 from hearsay import Client, Node, System
 from hearsay.errors import BadInput
-from hearsay.systems.interface.settings import options_of, with_settings
+from hearsay.systems.definition import options_of, with_settings
 
 
 class Level(Enum):

@@ -13,13 +13,13 @@ import pytest
 
 from hearsay.histories.call import Add, Call, Increment, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.partition import isolate
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.definition import with_settings
 from hearsay.systems.file import load_system
-from hearsay.systems.interface.settings import with_settings
 from hearsay.systems.interface.system import System
-from hearsay.systems.processes import SystemRunner
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
@@ -39,12 +39,12 @@ def running(command: str) -> System:
 
 def cluster(
     directory: Path, workload: str, command: str, *, nodes: int = 3
-) -> AbstractAsyncContextManager[SystemRunner]:
+) -> AbstractAsyncContextManager[LiveSystem]:
     rng = random.Random(1)
-    return SystemRunner(running(command), nodes, directory, rng, workload=workload)
+    return LiveSystem(running(command), nodes, directory, rng, workload=workload)
 
 
-async def wait_for(system: SystemRunner, *messages: list[int]) -> None:
+async def wait_for(system: LiveSystem, *messages: list[int]) -> None:
     """Wait until the nodes, in their order, hold exactly these messages."""
     for node, known in enumerate(messages):
         async with asyncio.timeout(PATIENCE_S):
@@ -52,7 +52,7 @@ async def wait_for(system: SystemRunner, *messages: list[int]) -> None:
                 pass
 
 
-async def call(system: SystemRunner, node: int, asked: Call) -> Outcome:
+async def call(system: LiveSystem, node: int, asked: Call) -> Outcome:
     client = system.client(PROCESS, node)
     try:
         return await client.call(asked)
@@ -64,19 +64,19 @@ async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path
     async with cluster(tmp_path, "broadcast", program("broadcast.py")) as system:
         assert await call(system, 1, Add("k0", 1)) == Ok()
         await wait_for(system, [1], [1], [1])
-        links = isolate(system.nodes, system.nodes[:1])
-        await system.impose(links, CUT)
+        links = isolate(system.names, system.names[:1])
+        await system.parts.links.impose(links, CUT)
         assert await call(system, 1, Add("k0", 2)) == Ok()
         await wait_for(system, [1], [1, 2], [1, 2])
-        await system.lift(links, CUT)
+        await system.parts.links.lift(links, CUT)
         await wait_for(system, [1, 2], [1, 2], [1, 2])
 
 
 async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
     async with cluster(tmp_path, "counter", program("g_counter.py"), nodes=1) as system:
         assert await call(system, 0, Increment("k0", 3)) == Ok()
-        await system.kill(system.nodes[0])
-        await system.start(system.nodes[0])
+        await system.nodes.kill(system.names[0])
+        await system.nodes.start(system.names[0])
         assert await call(system, 0, Read("k0")) == Ok((3,)), "nobody kills the service"
 
 
@@ -84,7 +84,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
     same = running(program("g_counter.py"))
     for run in ("first", "second"):
         directory, rng = tmp_path / run, random.Random(1)
-        async with SystemRunner(same, 1, directory, rng, workload="counter") as system:
+        async with LiveSystem(same, 1, directory, rng, workload="counter") as system:
             assert await call(system, 0, Increment("k0", 3)) == Ok()
             assert await call(system, 0, Read("k0")) == Ok((3,))
 

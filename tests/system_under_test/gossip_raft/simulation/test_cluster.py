@@ -10,8 +10,8 @@ import pytest
 
 from hearsay.nemesis.fault import Fault, Isolate, Kill, RemoveNode, TransferLeadership
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller
-from hearsay.system_under_test.control import Reconfigurable
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.system_under_test.names import SECOND, NodeId
 from tests.system_under_test.gossip_raft.watched import done
@@ -29,7 +29,7 @@ def cluster_of(
 
 
 def break_with(cluster: SimulatedCluster, fault: Fault) -> Injected:
-    return done(inject(fault, cluster, random.Random(1)))
+    return done(inject(fault, Parts.of(cluster), random.Random(1)))
 
 
 def voters(cluster: SimulatedCluster) -> set[NodeId]:
@@ -41,12 +41,11 @@ def voters(cluster: SimulatedCluster) -> set[NodeId]:
 def test_a_removed_leader_and_a_removed_minority_come_back_as_voters() -> None:
     for fault in (RemoveNode(Leader()), RemoveNode(Minority())):
         cluster = cluster_of(5)
-        assert isinstance(cluster, Reconfigurable)
         removed = break_with(cluster, fault)
         assert removed.detail.endswith("; ".join(f"{node} was removed" for node in removed.nodes))
         cluster.scheduler.run_for(5 * SECOND)
         assert voters(cluster) == set(cluster.nodes) - set(removed.nodes)
-        said = done(undo(removed, cluster))
+        said = done(undo(removed, Parts.of(cluster)))
         assert said.words == "; ".join(f"{node} was added" for node in removed.nodes)
         cluster.scheduler.run_for(5 * SECOND)
         assert voters(cluster) == set(cluster.nodes)
@@ -70,7 +69,7 @@ def test_healing_readmits_when_nobody_could_do_it_before() -> None:
     break_with(cluster, Kill(Named((leader,))))
     cluster.scheduler.run_for(5 * SECOND)
     assert done(cluster.readmit(cluster.nodes)) == "not every node rejoined the cluster in time"
-    assert f"{removed} was added" in done(heal_all(cluster))
+    assert f"{removed} was added" in done(heal_all(Parts.of(cluster)))
     cluster.scheduler.run_for(5 * SECOND)
     assert voters(cluster) == set(cluster.nodes)
     assert done(cluster.readmit(cluster.nodes)) == ""
@@ -89,9 +88,9 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     done(cluster.start(first))
     assert done(cluster.remove(second)).words == f"{second} was removed"
     # With only two voters, neither may lose its disk, but the removed node may.
-    assert done(cluster.flip_bit(first)).words == refusal
+    assert done(cluster.corrupt(first, "flip-bit", "")).words == refusal
     assert done(cluster.lose_disk(second)).words == "deleted all data on the disk"
-    assert f"{second} was added" in done(heal_all(cluster))
+    assert f"{second} was added" in done(heal_all(Parts.of(cluster)))
     cluster.scheduler.run_for(10 * SECOND)
     assert voters(cluster) == set(cluster.nodes)
 

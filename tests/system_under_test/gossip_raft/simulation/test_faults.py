@@ -29,6 +29,7 @@ from hearsay.nemesis.fault import (
     kind_of,
 )
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, Results, Unavailable
@@ -80,7 +81,7 @@ class Writing(WatchedCluster):
         super().run(milliseconds)
 
     def broken_with(self, fault: Fault, held: tuple[Injected, ...] = ()) -> Injected:
-        return done(inject(fault, self, random.Random(1), held))
+        return done(inject(fault, Parts.of(self), random.Random(1), held))
 
     def settles(self) -> bool:
         for _ in range(100):
@@ -104,7 +105,7 @@ def test_faults_that_end_a_process_end_it_and_it_comes_back(fault: Fault) -> Non
     for _ in range(10):
         cluster.run(100)
     assert not cluster.lives[node].alive
-    undone = done(undo(injected, cluster))
+    undone = done(undo(injected, Parts.of(cluster)))
     assert node in undone.words
     assert undone.effect, undone
     assert cluster.lives[node].alive
@@ -127,7 +128,7 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     for _ in range(5):
         cluster.run(50)
     assert cluster.lives[node].host.node.status.last == last
-    done(undo(injected, cluster))
+    done(undo(injected, Parts.of(cluster)))
     assert cluster.settles()
 
 
@@ -148,7 +149,7 @@ def test_a_clock_is_wrong_as_told_and_then_goes_on(fault: Fault, after: int, hea
     injected = cluster.broken_with(fault)
     cluster.run(1_000)
     assert cluster.off_ns(N0) - right == pytest.approx(after, abs=MS)
-    assert done(undo(injected, cluster)).effect
+    assert done(undo(injected, Parts.of(cluster))).effect
     cluster.run(2_000)
     assert cluster.off_ns(N0) - right == pytest.approx(healed, abs=MS)
     assert cluster.settles()
@@ -163,8 +164,8 @@ def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
     assert cluster.answers == []
     cluster.run(2_000)
     assert Results in map(type, cluster.answers)
-    assert done(undo(first, cluster)).effect
-    assert done(undo(second, cluster)).effect
+    assert done(undo(first, Parts.of(cluster))).effect
+    assert done(undo(second, Parts.of(cluster))).effect
     assert cluster.settles()
     cluster.answers.clear()
     cluster.run(100)
@@ -176,7 +177,7 @@ def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
 )
 def test_fault_that_ends_before_it_met_anything_had_no_effect(fault: Fault) -> None:
     cluster = Writing()
-    assert done(undo(cluster.broken_with(fault), cluster)).effect is False
+    assert done(undo(cluster.broken_with(fault), Parts.of(cluster))).effect is False
 
 
 def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
@@ -185,7 +186,7 @@ def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
     cluster.answers.clear()
     cluster.run(500)
     assert [type(answer) for answer in cluster.answers] == [Unavailable]
-    assert done(undo(full, cluster)).effect
+    assert done(undo(full, Parts.of(cluster))).effect
     cluster.run(1_000)
     assert Results in map(type, cluster.answers)
     assert cluster.settles()
@@ -197,7 +198,7 @@ def test_removed_node_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
     injected = cluster.broken_with(fault)
     (node,) = injected.nodes
     assert node not in cluster.statuses()[cluster.leading()].membership.voters
-    assert done(undo(injected, cluster)).words == f"{node} was added"
+    assert done(undo(injected, Parts.of(cluster))).words == f"{node} was added"
     assert cluster.settles()
     assert node in cluster.statuses()[cluster.leading()].membership.voters
 
@@ -214,5 +215,5 @@ def test_faults_of_all_kinds_at_once_are_all_healed() -> None:
     ):
         held += (cluster.broken_with(fault, held),)
         cluster.run(200)
-    done(heal_all(cluster))
+    done(heal_all(Parts.of(cluster)))
     assert cluster.settles()

@@ -9,7 +9,9 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
+from hearsay import Files
 from hearsay.system_under_test.control import Evidence, Tearing
 from hearsay.system_under_test.machine import FailingSync
 from hearsay.systems.faults.faulty_disk import FaultyDisk
@@ -18,7 +20,6 @@ from hearsay.systems.supervisor.call import SystemCall
 from hearsay.systems.supervisor.filter import Trap
 from hearsay.systems.supervisor.handler import Answer, Decision, Handler
 from hearsay.systems.supervisor.supervisor import Supervisor
-from tests.hearsay.systems.sets_on_disk import system as any_system
 from tests.hearsay.systems.supervisor.supervised import require_supervisor
 from tests.processes import ROOT, TIMEOUT_S
 
@@ -125,14 +126,13 @@ def python(program: str) -> tuple[str, ...]:
 
 
 @contextmanager
-def machine_in(parent: Path, *before: Handler, **attributes: object) -> Iterator[Machine]:
-    """Yield the node n0 of a system with these ``attributes``; it has a file "old" already."""
+def machine_in(parent: Path, *before: Handler, **settings: Any) -> Iterator[Machine]:
+    """Yield the node n0 with these ``settings`` of ``Files``; it has a file "old" already."""
     directory = parent / "n0"
     directory.mkdir()
     (directory / "old").write_bytes(b"old")
-    system = type("Store", (type(any_system),), {"files": ("**/*",), **attributes})()
     failures: list[Exception] = []
-    supply = PowerSupply(directory, system, syncs_fail=True)
+    supply = PowerSupply(directory, Files(**settings), syncs_fail=True)
     disk = FaultyDisk(directory, [FailingSync()], supply.fail_sync)
     lazy = Answering(Answer(), "sync", "syncfs")  # The kernel would write out all of our cache.
     supervisor = Supervisor("n0", (*before, disk, supply, lazy), failures.append)

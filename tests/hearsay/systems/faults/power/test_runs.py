@@ -38,13 +38,13 @@ def _supervisor() -> None:
 @pytest.mark.deep
 async def test_all_nodes_lose_what_they_had_not_synced_before_a_kill(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=2, faults=[OUTAGE], syncs="no") as system:
-        await system.kill(NodeId("n0"))
-        await system.start(NodeId("n0"))
+        await system.nodes.kill(NodeId("n0"))
+        await system.nodes.start(NodeId("n0"))
         assert await system.read(0) == tuple(ELEMENTS)
-        lost = await inject(OUTAGE, system, random.Random(1))
-        said = (f"{node} lost 2 of 2 unsynced sectors of sets.log" for node in system.nodes)
+        lost = await inject(OUTAGE, system.parts, random.Random(1))
+        said = (f"{node} lost 2 of 2 unsynced sectors of sets.log" for node in system.names)
         assert lost.detail == "; ".join(said)
-        await undo(lost, system)
+        await undo(lost, system.parts)
         assert await system.read(0) == await system.read(1) == ()
 
 
@@ -57,7 +57,7 @@ async def test_what_setup_has_stored_survives(tmp_path: Path) -> None:
     system = Watched(prepared, 1, tmp_path, random.Random(1), faults=[OUTAGE])
     async with system:
         assert await system.add(0, 2)
-        await undo(await inject(OUTAGE, system, random.Random(1)), system)
+        await undo(await inject(OUTAGE, system.parts, random.Random(1)), system.parts)
         assert await system.read(0) == (1,)
 
 

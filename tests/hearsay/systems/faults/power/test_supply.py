@@ -240,7 +240,7 @@ def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it
 
 
 def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
-    with machine_in(tmp_path, files=("d/**", "meta")) as machine:
+    with machine_in(tmp_path, durable=("d/**", "meta")) as machine:
         machine.run("mkdir('../v'); symlink('../v', 'd'); new('meta', b'x'); new('../log', b'x')")
         assert machine.cut().effect
         machine.run("new('meta', b'x'); new('d/a', b'x')")
@@ -258,7 +258,7 @@ def test_a_torn_loss_may_leave_a_file_empty_that_was_being_replaced(machine: Mac
 
 
 def test_only_the_named_files_are_hit(tmp_path: Path) -> None:
-    with machine_in(tmp_path, files=("*.log",)) as machine:
+    with machine_in(tmp_path, durable=("*.log",)) as machine:
         machine.run("for name in ('a.log', 'a.conf', 'server.log'): new(name, b'x')")
         machine.cut()
         assert machine.files() == {"old": b"old", "a.log": b"", "a.conf": b"x", "server.log": b"x"}

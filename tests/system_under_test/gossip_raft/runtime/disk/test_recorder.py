@@ -58,7 +58,7 @@ def read(file: Path) -> list[trace.NodeEvent]:
 
 def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) -> None:
     assert {type(event) for event in EVENTS} == set(get_args(trace.NodeEvent))
-    recorder = TraceRecorder(tmp_path / "trace.jsonl", MonotonicClock(), unexpected)
+    recorder = TraceRecorder(tmp_path / "trace.jsonl", MonotonicClock().now, unexpected)
     recorder.record(EVENTS)
     recorder.close()
 
@@ -72,12 +72,12 @@ def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) ->
 
 def test_a_trace_goes_on_after_a_restart_without_the_line_that_was_cut_off(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
-    recorder = TraceRecorder(file, MonotonicClock(), unexpected)
+    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
     recorder.record(EVENTS[:3])
     recorder.close()
     with file.open("ab") as half:
         half.write(b'{"type": "vot' + b"x" * 70_000)
-    recorder = TraceRecorder(file, MonotonicClock(), unexpected)
+    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
     recorder.record(EVENTS[3:])
     recorder.close()
     assert len(read(file)) == len(EVENTS)
@@ -86,7 +86,7 @@ def test_a_trace_goes_on_after_a_restart_without_the_line_that_was_cut_off(tmp_p
 def test_a_file_of_one_unfinished_line_begins_anew(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
     file.write_bytes(b'{"type"')
-    recorder = TraceRecorder(file, MonotonicClock(), unexpected)
+    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
     recorder.record(EVENTS)
     recorder.close()
     assert len(read(file)) == len(EVENTS)
@@ -94,7 +94,7 @@ def test_a_file_of_one_unfinished_line_begins_anew(tmp_path: Path) -> None:
 
 def test_a_full_disk_is_told_and_stops_what_was_to_follow() -> None:
     errors: list[StorageError] = []
-    recorder = TraceRecorder(Path("/dev/full"), MonotonicClock(), errors.append)
+    recorder = TraceRecorder(Path("/dev/full"), MonotonicClock().now, errors.append)
     with pytest.raises(StorageError, match="/dev/full: No space left") as caught:
         recorder.record(EVENTS)
     recorder.close()
