@@ -160,9 +160,10 @@ def _history(size: int) -> History:
     turn = SECONDS * 1_000_000_000 // FAULTS
     faults = [
         FaultWindow(
-            kind=("kill", "isolate", "pause")[number % 3],
+            kind=("kill", "partition:isolate", "pause")[number % 3],
             nodes=(NODES[number % 3],),
             detail="n0 <-x-> n1" if number % 3 == 1 else "",
+            cuts=(("n0", "n1"), ("n1", "n0")) if number % 3 == 1 else (),
             began=Nanos(number * turn),
             ended=Nanos(number * turn + turn * 3 // 2),
             evidence="",

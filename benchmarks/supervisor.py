@@ -29,9 +29,9 @@ from hearsay.systems.processes import SystemRunner
 
 PLANS: Final[Mapping[str, Sequence[Fault]]] = {
     "no supervisor": (),
-    "syncs trapped (fail-sync)": (FailSync(All()),),
+    "syncs trapped (disk:fail-sync)": (FailSync(All()),),
     "syncs trapped and recorded (power)": (LosePower(All()),),
-    "syncs and writes trapped (fill-disk, too)": (FailSync(All()), FillDisk(All())),
+    "syncs and writes trapped (disk:full, too)": (FailSync(All()), FillDisk(All())),
 }
 OUTSTANDING: Final = (1, 16)
 

@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.checker.raft.life import Steps, cluster_life, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
-from hearsay.histories.cluster.fault_effects import Effect, kinds_that
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
@@ -30,23 +30,16 @@ from hearsay.histories.cluster.trace import (
 
 SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
 
-LEAVES_THE_REST: Final = frozenset({"isolate"}) | (
-    kinds_that(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS | Effect.PAUSES_PROCESS)
-    - kinds_that(Effect.FORGETS)
-)
-"""Faults that make the nodes they hit unavailable and leave the others undisturbed."""
-LEAVES_EVERYBODY: Final = frozenset({"shun"})
-"""Faults that cut some links to the leader, but leave all nodes available.
+ISOLATE: Final = "partition:isolate"
+SHUN: Final = "partition:shun"
+"""The fault that cuts some links to the leader, but leaves all nodes available.
 
 A node that cannot reach the leader gets its entries and heartbeats through other nodes. This holds
 only while the leader still has direct links to a majority.
 """
-HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
-"""Faults that replace a leader although nothing is wrong with it."""
-LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
-"""Faults that change nodes permanently: availability is not checked from then on."""
-TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
-"""Faults that may set a clock back, which delays timers: availability is not checked afterwards."""
+STOPS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS | Effect.PAUSES_PROCESS
+LEAVES_SCARS: Final = Effect.FORGETS | Effect.CHANGES_MEMBERS
+"""Effects that change nodes permanently: availability is not checked from then on."""
 DOING_MAX: Final = 10_000_000_000
 """The time allowed for damaging a node's data or changing the membership, in nanoseconds.
 
@@ -191,25 +184,27 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
     since, scarred = 0, False
 
     def span(until: float) -> _Span:
-        kinds = {_kind(fault) for fault in held.values()}
-        taken = (fault.nodes for fault in held.values() if fault.kind in LEAVES_THE_REST)
+        kinds = {fault.kind for fault in held.values()}
+        handing = {kind for kind in kinds if effects_of(kind) & Effect.HANDS_OVER}
+        taken = (fault.nodes for fault in held.values() if _leaves_the_rest(fault.kind))
         away = frozenset(dead).union(*taken)
-        shunned = [fault.nodes for fault in held.values() if fault.kind in LEAVES_EVERYBODY]
+        shunned = [fault.nodes for fault in held.values() if fault.kind == SHUN]
         heard = nodes.difference(away, *shunned)
         # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
-        calm = not scarred and led and kinds <= LEAVES_THE_REST | LEAVES_EVERYBODY | HANDS_OVER
-        return _Span(since, until, away, calm, bool(kinds & HANDS_OVER))
+        calm = not scarred and led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
+        return _Span(since, until, away, calm, bool(handing))
 
     for event in events:
         match event:
             case FaultBegan(time=time, fault=number, kind=kind):
-                doing = max(since, time - DOING_MAX) if kind in LEAVES_SCARS else time
+                doing = max(since, time - DOING_MAX) if effects_of(kind) & LEAVES_SCARS else time
                 yield span(doing)
                 if doing < time:
                     yield _Span(doing, time, frozenset(), calm=False, transfers=False)
                 held[number], since = event, time
-                scarred |= kind in LEAVES_SCARS | TURNS_CLOCKS_BACK
+                # A clock that is set back delays the node's timers, even after the fault.
+                scarred |= bool(effects_of(kind) & (LEAVES_SCARS | Effect.TURNS_CLOCK_BACK))
             case FaultEnded(time=time, fault=number):
                 yield span(time)
                 held.pop(number, None)
@@ -227,16 +222,10 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
     yield span(inf)
 
 
-def _kind(fault: FaultBegan) -> str:
-    """Return ``fault.kind``, but keep "isolate" for faults that really cut links.
-
-    An "isolate" fault that only degrades links, say by slowing them, gets a descriptive name
-    instead. That name matches no known kind, so the rules for isolated nodes do not apply to it.
-    """
-    # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
-    links = fault.detail.rpartition("; ")[2]
-    is_else = fault.kind == "isolate" and ": " in links
-    return f"{fault.kind} that degrades links without cutting them" if is_else else fault.kind
+def _leaves_the_rest(kind: str) -> bool:
+    """Return whether a fault makes the nodes that it hits unavailable, and disturbs no others."""
+    effects = effects_of(kind)
+    return kind == ISOLATE or (bool(effects & STOPS) and Effect.FORGETS not in effects)
 
 
 def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
@@ -244,7 +233,7 @@ def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
     held: dict[int, FaultBegan] = {}
     for event in events:
         match event:
-            case FaultBegan(fault=number) if _kind(event) == "isolate":
+            case FaultBegan(fault=number) if event.kind == ISOLATE:
                 held[number] = event
             case FaultEnded(time=time, fault=number) if number in held:
                 began = held.pop(number)

@@ -63,7 +63,7 @@ def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:
             case FaultEnded(fault=fault):
                 ended[fault] = event
             case Note(fault=int() as fault, text=text):
-                missed[fault] = text.removeprefix(f"fault {fault} ")
+                missed[fault] = text
             case _:
                 pass
     found = []

@@ -16,14 +16,11 @@ from hearsay.histories.cluster.event import (
     Settled,
     without_calls,
 )
-from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, kinds_that
+from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.log_lines import fatal_line, without_numbers
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
-
-SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
-"""The kinds of fault that never destroy durable data."""
 
 ELECTIONS_SHOWN: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
@@ -123,7 +120,7 @@ def _forgotten(
     excused = {
         node
         for event in events
-        if isinstance(event, FaultBegan) and event.kind not in SPARES_DISKS
+        if isinstance(event, FaultBegan) and may_forget(event.kind)
         for node in event.nodes
     }
     for node in sorted(traces.keys() - excused):

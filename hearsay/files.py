@@ -12,7 +12,6 @@ from typing import TypeVar
 import msgspec
 
 from hearsay.errors import BadInput, EnvironmentFailure, HearsayError
-from hearsay.histories.cluster.fault_effects import rename_former_kinds
 
 Value = TypeVar("Value")
 
@@ -48,7 +47,7 @@ def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> 
     ``version_max``.
     """
     try:
-        value = msgspec.json.decode(rename_former_kinds(path.read_bytes()), type=kind)
+        value = msgspec.json.decode(path.read_bytes(), type=kind)
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror}") from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -59,6 +59,7 @@ class FaultWindow:
     ended: Nanos
     evidence: str
     effect: bool | None = None
+    cuts: tuple[tuple[str, str], ...] = ()
     number: int | None = field(default=None, compare=False)
 
 

@@ -216,6 +216,7 @@ class _Pairing:
             ended=self.latest if ended is None else ended.time,
             evidence=NEVER_UNDONE if ended is None else ended.evidence,
             effect=None if ended is None else ended.effect,
+            cuts=began.cuts,
             number=began.fault,
         )
 

@@ -8,7 +8,7 @@ from string import digits
 from typing import Final
 
 _SIMILARITY_MIN: Final = 0.7
-"""The default of difflib, 0.6, takes "explode" for a misspelling of "replace-node"."""
+"""The default of difflib, 0.6, takes "explode" for a misspelling of "replace"."""
 
 
 def not_one_of(name: str, known: Iterable[str]) -> str:

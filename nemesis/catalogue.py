@@ -4,29 +4,29 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
-from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, kind_of
-from hearsay.nemesis.faults.clock import sets_only_wall_clock
-from hearsay.nemesis.faults.damage import is_damage, needs_files
-from hearsay.nemesis.fitting import misfit
+from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, SkewClock, kind_of
+from hearsay.nemesis.faults.damage import DamageFault, needs_files
 from hearsay.nemesis.kinds import (
-    DAMAGE,
     FAULT_KINDS,
     SAMPLE_NODES,
     FaultKind,
-    Variant,
+    Form,
+    always,
     faults_of,
-    variants_of,
+    forms_of,
+    is_usual,
+    why_unknown,
 )
 from hearsay.nemesis.schedule import Schedule, Timed
-from hearsay.nemesis.target import WORDS, Role
+from hearsay.nemesis.target import WORDS, AnyNode, Follower, Leader, Minority, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
-from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.control import Moment
+from hearsay.system_under_test.names import MS, SECOND, NodeId
 
 _ON_REQUEST: Final = "only on request"
 _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
@@ -39,15 +39,15 @@ class Catalogue:
     """The faults of one system.  The defaults describe a system that suffers all stock faults.
 
     Attributes:
-        kinds: The stock kinds and the system's own, by name.
+        kinds: The stock kinds and variants, and the system's own kinds, by name.
         roles: The roles of its nodes.
         obstacle: Returns why the system cannot suffer a fault, or ``None`` if it can.
         is_routine: Returns whether a possible fault is planned unasked. If not, it is planned only
-            for a kind that is named, and that has no routine variant.
+            for a kind that is named, and that has no routine form.
         means: Returns the name of the means by which a fault is injected.
         unseen: Why a kind of trigger cannot fire in this system, for each that cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
-        tolerates_damage: If false, a kind damages synced data only if it does nothing else.
+        tolerates_damage: True if the kind "damage" is routine.
         allows_void_partitions: True if a single node may be asked to suffer "partition", which
             then does nothing; otherwise that is an error.
     """
@@ -66,78 +66,70 @@ class Catalogue:
         """Return whether ``kind`` may be asked for, but leaves nothing to do among ``nodes``."""
         return self.allows_void_partitions and kind == "partition" and len(nodes) == 1
 
-    def variants(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
-        """Return the variants of ``kind`` that the system suffers; there is at least one.
+    def forms(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Form]:
+        """Return the forms of a kind or variant that the system supports; there is at least one.
 
         Raises:
-            ImpossiblePlan: There is no such kind, it needs more nodes, or the system suffers none
-                of its variants.
+            ImpossiblePlan: There is no such kind, it needs more nodes, or the system supports none
+                of its forms.
         """
-        known = self._known(kind, nodes)
-        possible = [each for each in known if not any(map(self.obstacle, faults_of([each])))]
-        if not possible:
+        if kind not in self.kinds:
+            raise ImpossiblePlan(why_unknown(kind, self.suffered()))
+        if not (possible := self._possible(kind, nodes)):
             raise ImpossiblePlan(f"{kind}: {self.why_not(kind, nodes)}")
-        return [
-            each for each in possible if all(map(self.is_routine, faults_of([each])))
-        ] or possible
+        return [form for form in possible if self._are_routine([form])] or possible
 
-    def _known(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
-        known = variants_of(kind, nodes, self.kinds)
-        return [each for each in known if self.tolerates_damage or not _damages([each])] or known
+    def _possible(self, kind: str, nodes: Sequence[NodeId]) -> list[Form]:
+        forms = forms_of(kind, nodes, self.kinds)
+        return [form for form in forms if not any(map(self.obstacle, faults_of([form])))]
+
+    def _are_routine(self, forms: Sequence[Form]) -> bool:
+        return all(
+            self.tolerates_damage if isinstance(fault, DamageFault) else self.is_routine(fault)
+            for fault in faults_of(forms)
+        )
+
+    def why_not(self, kind: str, nodes: Sequence[NodeId]) -> str:
+        """Return why the system supports no form of ``kind`` in a cluster of ``nodes``."""
+        for least in range(len(nodes) + 1, len(SAMPLE_NODES) + 1):
+            if self._possible(kind, SAMPLE_NODES[:least]):
+                return f"needs at least {least} nodes; this run has {len(nodes)}"
+        faults = faults_of(forms_of(kind, SAMPLE_NODES, self.kinds))
+        return next(filter(None, map(self.obstacle, faults)))
 
     def missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
-        """Say which faults a possible ``kind`` lacks, and why: "lose-power: only on request"."""
-        drawn = faults_of(self.variants(kind, nodes))
+        """Say which faults a possible ``kind`` lacks, and why: "power: only on request"."""
+        drawn = faults_of(self.forms(kind, nodes))
         found: dict[str, dict[str, None]] = defaultdict(dict)
-        for fault in faults_of(variants_of(kind, nodes, self.kinds)):
+        for fault in faults_of(forms_of(kind, nodes, self.kinds)):
             if fault not in drawn:
                 found[self.obstacle(fault) or _ON_REQUEST][kind_of(fault)] = None
         return [f"{', '.join(names)}: {why}" for why, names in found.items()]
 
-    def why_not(self, kind: str, nodes: Sequence[NodeId]) -> str:
-        """Return why the system suffers no variant of ``kind`` in a cluster of ``nodes``."""
-        faults = faults_of(self._known(kind, SAMPLE_NODES))
-        if all(obstacles := list(map(self.obstacle, faults))):
-            return str(obstacles[0])
-        return f"needs more than {len(nodes)} node{'s' * (len(nodes) > 1)}"
+    def distinct(self) -> list[str]:
+        """Return the kinds, and those variants that a kind alone does not stand for."""
+        return [kind for kind in self.kinds if not is_usual(kind)]
 
-    def left_out(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
-        """Return the kinds that ``--faults all`` leaves out, by the reason for that."""
-        suffered, routine = self.suffered(nodes), self.routine(nodes)
-        found = defaultdict(list)
-        for kind in (kind for kind in self.kinds if kind not in routine):
-            if kind not in suffered:
-                found[self.why_not(kind, nodes)].append(kind)
-            elif kind != DAMAGE:
-                found[_ON_REQUEST].append(kind)
-            elif not self.tolerates_damage:  # Otherwise its faults are drawn as those of "disk".
-                found[f"{_ON_REQUEST}, or with System.tolerates_damage"].append(kind)
-        return dict(found)
-
-    def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Variant]]:
-        """Return the variants of every kind that is possible in a cluster of ``nodes``."""
-        found = {}
-        for kind in self.kinds:
-            with suppress(ImpossiblePlan):
-                variants = self.variants(kind, nodes)
-                if not any(misfit(fault, nodes) for fault in faults_of(variants)):
-                    found[kind] = variants
-        return found
+    def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Form]]:
+        """Return the forms of every kind and variant that is possible in a cluster of ``nodes``."""
+        return {kind: self.forms(kind, nodes) for kind in self.kinds if self._possible(kind, nodes)}
 
     def routine(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
-        """Return the kinds that ``--faults all`` stands for in a cluster of ``nodes``."""
+        """Return the names that ``--faults all`` stands for in a cluster of ``nodes``."""
         suffered = self.suffered(nodes)
-        damage = suffered.pop(DAMAGE, ())
-        kinds = [kind for kind in suffered if all(map(self.is_routine, faults_of(suffered[kind])))]
-        is_missing = self.tolerates_damage and not any(_damages(suffered[kind]) for kind in kinds)
-        return (*kinds, DAMAGE) if damage and is_missing else tuple(kinds)
+        possible = filter(suffered.__contains__, self.distinct())
+        return tuple(kind for kind in possible if self._are_routine(suffered[kind]))
 
-    def own(self, name: object) -> Custom | None:
-        """Return the system's own fault of this name, with its usual target; else ``None``."""
-        if (kind := self.kinds.get(str(name).replace("_", "-"))) is None:
-            return None
-        fault = faults_of(kind.variants(SAMPLE_NODES))[0]
-        return fault if isinstance(fault, Custom) else None
+    def left_out(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
+        """Return the names that ``--faults all`` leaves out, by the reason for that."""
+        suffered, found = self.suffered(nodes), defaultdict(list)
+        for kind in self.distinct():
+            if kind not in suffered:
+                found[self.why_not(kind, nodes)].append(kind)
+            elif not self._are_routine(suffered[kind]):
+                damages = isinstance(suffered[kind][0], DamageFault)
+                found[_ON_REQUEST + ", or with System.tolerates_damage" * damages].append(kind)
+        return dict(found)
 
     def check(self, schedule: Schedule) -> None:
         """Raise ``MalformedSchedule`` at the first step that the system cannot suffer."""
@@ -158,7 +150,9 @@ class Catalogue:
         """Return (field name, problem) if the system cannot suffer ``fault``, else ``None``."""
         if isinstance(fault, HealAll):
             return None
-        if isinstance(fault, Custom) and self.own(fault.name) is None:
+        if isinstance(fault, Custom) and (
+            fault.name in FAULT_KINDS or fault.name not in self.kinds
+        ):
             return "name", f"the system has no fault {fault.name!r} of its own"
         for name in fault.__struct_fields__:
             if isinstance(aim := getattr(fault, name), Role) and aim.name not in self.roles:
@@ -170,15 +164,34 @@ class Catalogue:
 def _why_not_simulated(fault: Fault) -> str | None:
     if needs_files(fault):
         return "simulated nodes have no files"
-    if sets_only_wall_clock(fault):
-        return "simulated nodes have no wall clock"
     why = fault.why_unknown(at_calls=False) if isinstance(fault, CrashAt) else None
     return why and f"the simulator {why}"
 
 
-def _damages(variants: Sequence[Variant]) -> bool:
-    return any(map(is_damage, faults_of(variants)))
+CRASHES_AT_STEPS: Final = FaultKind(
+    FAULT_KINDS["crash"].summary,
+    always(
+        CrashAt(Leader(), Moment.PERSISTED),
+        CrashAt(Leader(), Moment.SEND, 2),
+        CrashAt(AnyNode(), Moment.PERSIST, 3),
+        CrashAt(Follower(), Moment.PERSISTED, 2),
+        CrashAt(AnyNode(), Moment.ANY, 25),
+    ),
+)
+"""Simulated nodes make no system calls, so they crash between the steps of the protocol."""
 
+_SMALL_SKEWS: Final = FaultKind(
+    FAULT_KINDS["clock:skew"].summary,
+    always(
+        SkewClock(Leader(), 3 * SECOND),
+        SkewClock(AnyNode(), -1 * SECOND),
+        SkewClock(Minority(), 500 * MS),
+    ),
+)
+"""A simulated node's only clock stands still instead of going back, so an hour would never end."""
 
-STOCK: Final = Catalogue(obstacle=_why_not_simulated)
+STOCK: Final = Catalogue(
+    kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},
+    obstacle=_why_not_simulated,
+)
 """The stock faults that the simulator injects."""

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
-
-from hearsay.histories.spelling import not_one_of
 
 USE_HOSTS: Final = 'give each node a host of its own, with network = "hosts" or --network hosts'
 """The remedy for traffic that proxies cannot carry, or never see."""
@@ -45,14 +42,6 @@ class MalformedSchedule(NemesisError, ValueError):
 
 class ImpossiblePlan(NemesisError, ValueError):
     """The planner cannot make the requested schedule; the message says why."""
-
-
-class UnknownFault(ImpossiblePlan):
-    """A kind of fault was requested that does not exist; ``kind`` is the name that was given."""
-
-    def __init__(self, kind: str, known: Iterable[str]) -> None:
-        super().__init__(not_one_of(kind, known))
-        self.kind = kind
 
 
 class ProxyUnavailable(NemesisError):

@@ -47,7 +47,6 @@ from hearsay.nemesis.faults.network import (
     Bridge,
     FlappingPrimary,
     Halves,
-    Impair,
     Isolate,
     LeaderSide,
     LossyLinks,
@@ -61,9 +60,9 @@ from hearsay.nemesis.faults.network import (
     Shun,
     Sieve,
     SlowLinks,
+    degraded_name,
 )
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, ProcessFault, Terminate
-from hearsay.system_under_test.conditions import name_of
 
 __all__ = [
     "Bridge",
@@ -78,7 +77,6 @@ __all__ = [
     "FlipBit",
     "Halves",
     "HealAll",
-    "Impair",
     "Isolate",
     "Kill",
     "LeaderSide",
@@ -133,16 +131,13 @@ Fault: TypeAlias = (
 
 
 def kind_of(fault: Fault) -> str:
-    """Return the fault's name in journals: "isolate", "kill" ...
+    """Return the fault's name, as ``--faults`` spells it: "partition:isolate", "kill" ...
 
-    A partition can be set to degrade its links instead of cutting them. It is then named after the
-    links' condition ("slow"), because checkers take a partition's own name ("isolate", "bridge") to
-    mean a cut. An ``Impair`` fault is always named after its condition.
+    A partition that only degrades its links is named after their condition ("partition:slow"),
+    because checkers take the name of a shape to mean a cut.
     """
     if isinstance(fault, Custom):
         return fault.name
-    if isinstance(fault, Impair) or (isinstance(fault, Partition) and fault.how != CUT):
-        return name_of(fault.condition)
-    tag = fault.__struct_config__.tag
-    assert isinstance(tag, str)
-    return tag
+    if isinstance(fault, Partition) and fault.how != CUT:
+        return degraded_name(fault.how)
+    return str(fault.__struct_config__.tag)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Custom, Fault, HealAll, RemoveNode, Shun, TransferLeadership
-from hearsay.nemesis.kinds import Variant, steps_of
+from hearsay.nemesis.kinds import Form, steps_of
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
@@ -32,7 +32,7 @@ _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 def followed_up(
     rng: random.Random,
     first: Sequence[Timed],
-    second: Variant,
+    second: Form,
     window_ns: int,
     catalogue: Catalogue,
 ) -> tuple[Sequence[Timed], Sequence[Timed]]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
+from hearsay.system_under_test.names import WrongField
+
 
 def matches(name: str, glob: str) -> bool:
     """Return whether ``Path.glob`` would find the file ``name``: only ``**`` spans directories."""
@@ -20,10 +22,10 @@ def is_glob(text: str) -> bool:
 
 
 def require_glob(field: str, text: str) -> None:
-    """Raise ``ValueError`` unless ``text``, the value of ``field``, is such a glob."""
+    """Raise ``WrongField`` unless ``text``, the value of ``field``, is such a glob."""
     if not is_glob(text):
-        raise ValueError(
-            f'{field}: {text!r} is not a glob within the node\'s directory, such as "*.wal"'
+        raise WrongField(
+            field, f'{text!r} is not a glob within the node\'s directory, such as "*.wal"'
         )
 
 

@@ -42,11 +42,12 @@ class Injected:
 
     Attributes:
         fault: The fault as it was scheduled.
-        kind: Its name ("isolate", "kill" ...).
+        kind: Its name ("partition:isolate", "kill" ...).
         nodes: The nodes that it hit or was aimed at: for example the killed nodes, the side of a
             partition that has fewer nodes, or the node that bridges two sides.
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
+        leader: The node that was taken for the leader, if any.
         effect: True if the fault took effect, false if it did not, ``None`` if that is not known
             yet.
     """
@@ -56,6 +57,7 @@ class Injected:
     nodes: tuple[NodeId, ...]
     detail: str
     links: frozenset[Link] = frozenset()
+    leader: NodeId | None = None
     effect: bool | None = None
 
 
@@ -117,6 +119,7 @@ async def inject(
         nodes=hit.nodes,
         detail=together((Evidence(hit.note), *did)).words,
         links=links,
+        leader=leader,
         effect=together(did).effect,
     )
 

@@ -1,20 +1,17 @@
-"""The kinds of faults that users can ask for by name, such as "partition" or "kill".
+"""The thirteen kinds of faults and their variants, such as "partition" and "partition:bridge".
 
-Each kind stands for a list of *variants*. A variant is a single fault, such as "isolate the
-leader", or a ``FaultSeries``. The variant aimed at the leader comes first. A narrower name selects
-only some variants: "bridge" selects the variants of "partition" that are bridges.
+Each of these names stands for a list of *forms*.  A form is a single fault, such as "isolate the
+leader", or a ``FaultSeries``.  The form that is aimed at the leader comes first.  A kind alone has
+the forms of its *usual* variants; the other variants must be named.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache
 from typing import Final, TypeAlias, get_args
 
-from hearsay.nemesis.errors import ImpossiblePlan, UnknownFault
+from hearsay.histories.spelling import did_you_mean, not_one_of
 from hearsay.nemesis.fault import (
     Bridge,
     BumpClock,
@@ -27,7 +24,7 @@ from hearsay.nemesis.fault import (
     FlappingPrimary,
     FlipBit,
     Halves,
-    Impair,
+    HealAll,
     Isolate,
     Kill,
     LeaderSide,
@@ -56,6 +53,16 @@ from hearsay.nemesis.fault import (
     ZeroBlock,
     kind_of,
 )
+from hearsay.nemesis.faults.clock import LEASE_DRIFT_PPM, SlightDrift
+from hearsay.nemesis.faults.network import (
+    AnyCallFault,
+    CloseSlowly,
+    HalfOpenConnections,
+    LimitConnections,
+    RandomDelays,
+    RefuseConnections,
+    Throttle,
+)
 from hearsay.nemesis.partition import RING_MIN
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import (
@@ -68,27 +75,17 @@ from hearsay.nemesis.target import (
     Target,
     minority_size,
 )
+from hearsay.old_names import OLD_FAULTS
 from hearsay.system_under_test.conditions import (
     RPC_FAULT_PHRASES,
-    Condition,
-    Crowded,
     Distribution,
-    HalfOpen,
-    Refusing,
-    RpcFault,
-    RpcFaultKind,
     Slow,
-    SlowClose,
-    Throttled,
 )
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
-DAMAGE: Final = "damage"
-"""The kind that has those faults of "disk" that destroy synced data."""
-
-DRIFT_PPM: Final = 4_000
-"""The clock drift to inject, in parts per million; it is within what leases tolerate."""
+SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
+"""The nodes of a sample cluster that is large enough for every form."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,188 +124,171 @@ class FaultSeries:
         )
 
 
-Variant: TypeAlias = Fault | FaultSeries
+Form: TypeAlias = Fault | FaultSeries
+Forms: TypeAlias = Callable[[Sequence[NodeId]], Sequence[Form]]
 
 
-def steps_of(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
-    """Return the timed faults of ``variant``; a series may take longer than ``duration_ns``."""
-    if isinstance(variant, FaultSeries):
-        return variant.steps(at_ns, duration_ns)
-    return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=variant),)
+@dataclass(frozen=True, slots=True)
+class FaultKind:
+    """A kind of fault, or one of its variants.
 
-
-def variants_of(
-    kind: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind] | None = None
-) -> Sequence[Variant]:
-    """Return the variants of ``kind`` in a cluster of ``nodes``; there is at least one.
-
-    ``kinds`` are the stock kinds unless they are given.
-
-    Raises:
-        ImpossiblePlan: There is no such kind, or it needs more nodes.
+    Attributes:
+        summary: One line that describes it.
+        forms: Returns its forms, given the nodes.  A variant that lacks this has those forms of
+            its kind that bear its name.
     """
-    kinds = kinds or FAULT_KINDS
-    if kind in kinds:
-        least = kinds[kind].nodes_min
-        if len(nodes) < least:
-            raise ImpossiblePlan(f"{kind} needs at least {least} nodes; this run has {len(nodes)}")
-        return kinds[kind].variants(nodes)
-    alone = tuple(fault for fault in _faults_of_all(nodes) if kind_of(fault) == kind)
-    if not alone:
-        raise UnknownFault(kind, kinds)
-    return alone
+
+    summary: str
+    forms: Forms | None = None
 
 
-@cache
-def kinds_that_inject(name: str) -> tuple[str, ...]:
-    """Return the kinds with a fault that has this ``name`` in journals, the plainest first.
-
-    For "lose-power" they begin with "power", not with "outage".
-    """
-    return tuple(
-        kind
-        for kind in FAULT_KINDS
-        if name in map(kind_of, faults_of(variants_of(kind, SAMPLE_NODES)))
-    )
+def always(*forms: Form) -> Forms:
+    """Return the forms of a kind that has the same ones in every cluster."""
+    return lambda _: forms
 
 
-def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
-    """Return the distinct faults in ``variants``, with each ``FaultSeries`` unpacked."""
+def forms_of(name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]) -> list[Form]:
+    """Return the forms of a kind or variant for which ``nodes`` are enough; perhaps none."""
+    if (forms := kinds[name].forms) is not None:
+        return [it for it in forms(nodes) if all(_fits(one, nodes) for one in faults_of([it]))]
+    kind = without_variant(name)
+    # A fault that is the only usual variant of its kind bears the kind's name: "kill".
+    return [it for it in forms_of(kind, nodes, kinds) if names_in([it]) in ((name,), (kind,))]
+
+
+def _fits(fault: Fault, nodes: Sequence[NodeId]) -> bool:
+    return isinstance(fault, HealAll) or fault.nodes_min <= len(nodes)
+
+
+def without_variant(name: str) -> str:
+    """Return "kill" for "kill:loop", and for "kill"."""
+    return name.partition(":")[0]
+
+
+def variants_of(kind: str) -> list[str]:
+    """Return the full names of the variants of a stock ``kind``."""
+    return [name for name in FAULT_KINDS if name.startswith(f"{kind}:")]
+
+
+def is_usual(name: str) -> bool:
+    """Return whether ``name`` is a variant that its kind alone stands for, among others."""
+    if name not in variants_of(kind := without_variant(name)):
+        return False
+    first = forms_of(name, SAMPLE_NODES, FAULT_KINDS)[0]
+    return first in forms_of(kind, SAMPLE_NODES, FAULT_KINDS)
+
+
+def why_unknown(name: str, known: Collection[str]) -> str:
+    """Return the message for a ``name`` that is not among the ``known`` kinds and variants."""
+    if name in OLD_FAULTS:
+        return f"{name!r} is now written {OLD_FAULTS[name]}"
+    kinds = dict.fromkeys(map(without_variant, known))
+    if siblings := [it for it in known if it.startswith(f"{without_variant(name)}:")]:
+        return not_one_of(name, siblings)
+    if not did_you_mean(name, kinds) and (question := did_you_mean(name, known)):
+        return f"{name!r} is unknown; {question}"
+    return not_one_of(name, kinds)
+
+
+def steps_of(form: Form, at_ns: int, duration_ns: int) -> Sequence[Timed]:
+    """Return the timed faults of ``form``; a series may take longer than ``duration_ns``."""
+    if isinstance(form, FaultSeries):
+        return form.steps(at_ns, duration_ns)
+    return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=form),)
+
+
+def faults_of(forms: Iterable[Form]) -> tuple[Fault, ...]:
+    """Return the distinct faults in ``forms``, with each ``FaultSeries`` unpacked."""
     found: dict[Fault, None] = {}
-    for variant in variants:
-        found |= dict.fromkeys(variant.faults if isinstance(variant, FaultSeries) else (variant,))
+    for form in forms:
+        found |= dict.fromkeys(form.faults if isinstance(form, FaultSeries) else (form,))
     return tuple(found)
 
 
-def meaning_of(kind: str) -> str:
-    """Return a short description of the fault that journals call ``kind``, or "" if unknown."""
-    if kind in FAULT_KINDS:
-        return FAULT_KINDS[kind].summary
-    texts = (
-        fault.__doc__ or "" for fault in get_args(Fault) if fault.__struct_config__.tag == kind
-    )
-    sentence = re.split("[.;]", next(texts, ""))[0].removeprefix("A fault that ")
-    return sentence[:1].lower() + sentence[1:]
+def names_in(forms: Iterable[Form]) -> tuple[str, ...]:
+    """Return the distinct names that the faults in ``forms`` have in journals."""
+    return tuple(dict.fromkeys(map(kind_of, faults_of(forms))))
 
 
-def _faults_of_all(nodes: Sequence[NodeId]) -> Iterator[Fault]:
-    for kind in KINDS:
-        with suppress(ImpossiblePlan):
-            yield from () if kind == DAMAGE else faults_of(variants_of(kind, nodes))
+def words_for(faults: Iterable[Fault]) -> set[str]:
+    """Return the names of ``faults`` and of their kinds; a system must tolerate each of them."""
+    return {word for name in names_in(faults) for word in (name, without_variant(name))}
 
 
-# --- links -------------------------------------------------------------------------
+# --- forms that depend on the cluster, or that several names share -----------------
 
 
-def _partitions(nodes: Sequence[NodeId]) -> Sequence[Variant]:
-    shapes: list[Fault] = [
-        Isolate(Leader()),
-        OneWay(Leader(), All()),
-        OneWay(All(), Leader()),
-    ]
+def _partitions(nodes: Sequence[NodeId]) -> Sequence[Form]:
+    shapes: list[Fault] = [Isolate(Leader()), OneWay(Leader(), All()), OneWay(All(), Leader())]
     if len(nodes) >= 3:
         shapes += [Isolate(Follower()), Bridge(), Halves(), Shun(Minority()), Sieve(0.3)]
     if len(nodes) >= RING_MIN:
         shapes += [Halves(LeaderSide.MINORITY), Halves(LeaderSide.MAJORITY), MajoritiesRing()]
-    return tuple(shapes)
+    return shapes
 
 
-_SLOW: Final = (
-    SlowLinks(Leader(), Nanos(100 * MS), Nanos(50 * MS)),
-    SlowLinks(AnyNode(), Nanos(300 * MS), Nanos(100 * MS)),
-    SlowLinks(All(), Nanos(20 * MS), Nanos(20 * MS)),
-)
-_RESET: Final = (ResetConnections(Leader()), ResetConnections(All()))
-_LOSSY: Final = (
-    LossyLinks(All(), loss=0.1, duplication=0.1, straggling=0.1),
-    LossyLinks(Leader(), loss=0.3),
-    LossyLinks(AnyNode(), straggling=0.5),
-    LossyLinks(All(), duplication=0.5),
-)
+def _on_nodes(fault: Callable[[Target], Fault]) -> Forms:
+    return lambda nodes: [fault(whom) for whom in (Leader(), Follower(), *_minority(nodes))]
 
 
+def _minority(nodes: Sequence[NodeId]) -> list[Minority]:
+    """Return a minority as a further target, unless that is a single node."""
+    return [Minority()] if minority_size(len(nodes)) > 1 else []
+
+
+def _on_links(fault: Callable[[Target], Fault]) -> Forms:
+    return always(fault(Leader()), fault(AnyNode()), fault(All()))
+
+
+def _series(period_ms: int, held_ms: int, *faults: Fault) -> FaultSeries:
+    return FaultSeries(faults=faults, period_ns=period_ms * MS, held_ns=held_ms * MS)
+
+
+def _each_of(nodes: Sequence[NodeId]) -> list[Target]:
+    return [Named((node,)) for node in nodes]
+
+
+def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[Form]:
+    return [_series(1_200, 0, *[Kill(whom)] * 3) for whom in (Leader(), *_each_of(nodes))]
+
+
+def _rolling(nodes: Sequence[NodeId]) -> Sequence[Form]:
+    return [
+        _series(1_500, held_ms, *(fault(whom) for whom in _each_of(nodes)))
+        for fault, held_ms in ((Terminate, 0), (Kill, 0), (Pause, 1_000))
+    ]
+
+
+def _damages(nodes: Sequence[NodeId]) -> Sequence[Form]:
+    noticeable = (FlipBit(Leader()), ZeroBlock(AnyNode()))
+    if len(nodes) == 1:  # Without another copy, nobody can tell that the newest data are missing.
+        return noticeable
+    return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), LoseDisk(AnyNode()))
+
+
+def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[Form]:
+    first, *others = _on_nodes(RemoveNode)(nodes)
+    return (first, TransferLeadership(Follower()), *others)
+
+
+def _ms(time_ms: int) -> Nanos:
+    return Nanos(time_ms * MS)
+
+
+_CRAWL: Final = Slow(_ms(300), _ms(200), Distribution.PARETO)
 _LATE_ENDS: Final = tuple(
-    FaultSeries(
-        faults=(Impair(All(), SlowClose(Nanos(late_ms * MS))), Kill(whom)),
-        period_ns=600 * MS,
-        held_ns=1_500 * MS,
-    )
+    _series(600, 1_500, CloseSlowly(All(), _ms(late_ms)), Kill(whom))
     for whom, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
-"""The faults of the kind "slow-close": kill a node, and let its peers see the disconnect late."""
-
-
-_GOSSIP: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
-_PULLS: Final = RpcFault(
-    RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
+_CALLS: Final = tuple(
+    fault(whom, probability=probability)
+    for whom, probability in ((Leader(), 0.5), (All(), 0.1))
+    for fault in get_args(AnyCallFault)
 )
-_CRAWL: Final = Slow(Nanos(300 * MS), Nanos(200 * MS), Distribution.PARETO)
-
-
-def _rpc_faults(how: RpcFaultKind) -> tuple[Fault, ...]:
-    return (
-        Impair(Leader(), RpcFault(how, probability=0.5)),
-        Impair(All(), RpcFault(how, probability=0.1)),
-        Impair(AnyNode(), RpcFault(how, methods=("PullEntriesRPC", "PutEntriesRPC"))),
-        Impair(Follower(), RpcFault(how, methods=("HeartbeatRPC", "RequestVoteRPC"))),
-    )
-
-
-def _impairing(condition: Condition) -> tuple[Fault, ...]:
-    return tuple(Impair(target, condition) for target in (Leader(), AnyNode(), All()))
-
-
-# --- processes ---------------------------------------------------------------------
-
-
-def _on_nodes(fault: Callable[[Target], Fault]) -> Callable[[Sequence[NodeId]], Sequence[Fault]]:
-    def variants(nodes: Sequence[NodeId]) -> Sequence[Fault]:
-        targets: list[Target] = [Leader(), Follower()]
-        if minority_size(len(nodes)) > 1:
-            targets.append(Minority())
-        return tuple(fault(target) for target in targets)
-
-    return variants
-
-
-_RESTARTS: Final = tuple(
-    FaultSeries(faults=(fault,), period_ns=1_500 * MS, held_ns=0)
-    for fault in (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
-)
-
-
-def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[Variant]:
-    victims: tuple[Target, ...] = (Leader(), *(Named((node,)) for node in nodes))
-    return tuple(
-        FaultSeries(faults=(Kill(who),) * 3, period_ns=1_200 * MS, held_ns=0) for who in victims
-    )
-
-
-def _rolling(nodes: Sequence[NodeId]) -> Sequence[Variant]:
-    return tuple(
-        FaultSeries(
-            faults=tuple(fault(Named((node,))) for node in nodes),
-            period_ns=1_500 * MS,
-            held_ns=held_ns,
-        )
-        for fault, held_ns in ((Terminate, 0), (Kill, 0), (Pause, 1_000 * MS))
-    )
-
-
-_CRASH: Final = (
-    CrashAt(Leader(), Moment.PERSISTED),
-    CrashAt(Leader(), Moment.SEND, 2),
-    CrashAt(AnyNode(), Moment.PERSIST, 3),
-    CrashAt(Follower(), Moment.PERSISTED, 2),
-    CrashAt(AnyNode(), Moment.ANY, 25),
-)
-_CRASH_AT_CALLS: Final = tuple(
-    FaultSeries(
-        # Half of them come before a write: only there does a crash lose data without a power loss.
-        faults=(CrashAt(Leader(), Moment.BEFORE_WRITE, count), second, third),
-        period_ns=2_400 * MS,
-        held_ns=600 * MS,
-    )
+_RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
+_CRASHES: Final = tuple(
+    # Half of them come before a write: only there does a crash lose data without a power loss.
+    _series(2_400, 600, CrashAt(Leader(), Moment.BEFORE_WRITE, count), second, third)
     for count, second, third in (
         (1, CrashAt(Leader(), Moment.BEFORE_RENAME), CrashAt(AnyNode(), Moment.BEFORE_WRITE, 2)),
         (2, CrashAt(Leader(), Moment.AFTER_SYNC), CrashAt(AnyNode(), Moment.BEFORE_WRITE)),
@@ -317,244 +297,189 @@ _CRASH_AT_CALLS: Final = tuple(
         (2, CrashAt(Leader(), Moment.AFTER_WRITE), CrashAt(AnyNode(), Moment.AFTER_RENAME)),
     )
 )
-_OUTAGE: Final = (Kill(All()), Terminate(All()), Pause(All()), LosePower(All()))
-
-# --- machines ----------------------------------------------------------------------
-
-_CLOCK: Final = (
-    BumpClock(Leader(), 10 * SECOND),
-    BumpClock(AnyNode(), -2 * SECOND),
-    BumpClock(AnyNode(), 500 * MS),
-    DriftClock(Leader(), -400_000),
-    DriftClock(AnyNode(), 1_000_000),
-)
-_DRIFT: Final = (DriftClock(Leader(), -DRIFT_PPM), DriftClock(Follower(), DRIFT_PPM))
-_SKEW: Final = (
-    SkewClock(Leader(), 3 * SECOND),
-    SkewClock(AnyNode(), -1 * SECOND),
-    SkewClock(Minority(), 500 * MS),
-)
-_WALL_CLOCK: Final = (
-    SkewClock(Leader(), 8 * SECOND, wall_only=True),
-    SkewClock(AnyNode(), -8 * SECOND, wall_only=True),
-    SkewClock(All(), 3_600 * SECOND, wall_only=True),
-)
-_STROBE: Final = (
-    StrobeClock(Leader(), Nanos(200 * MS), Nanos(100 * MS)),
-    StrobeClock(Follower(), Nanos(2 * SECOND), Nanos(500 * MS)),
-    StrobeClock(All(), Nanos(50 * MS), Nanos(20 * MS)),
-)
-_POWER: Final = (
-    LosePower(Leader()),
-    LosePower(AnyNode(), torn=True),
-    LosePower(All()),
-    LosePower(All(), torn=True),
-)
-_DISK: Final = (
-    FlipBit(Leader()),
-    SlowDisk(Leader(), Nanos(300 * MS)),
-    FillDisk(Leader()),
-    FailSync(AnyNode()),
-    LoseDisk(AnyNode()),
-    ReadOnlyDisk(Leader()),
-    FlipBit(Follower()),
-    FillDisk(All()),
-    SlowDisk(AnyNode(), Nanos(2 * SECOND)),
-    ZeroBlock(AnyNode()),
-    TruncateFile(AnyNode()),
-    RestoreFile(AnyNode()),
-)
-
-
-def _damages(nodes: Sequence[NodeId]) -> Sequence[Variant]:
-    noticeable = (FlipBit(Leader()), ZeroBlock(AnyNode()))
-    if len(nodes) == 1:  # Without another copy, nobody can tell that the newest data are missing.
-        return noticeable
-    return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), LoseDisk(AnyNode()))
-
-
-_TEAR: Final = (TearLog(Leader()), TearLog(Follower()), TearLog(All()))
-
-# --- membership --------------------------------------------------------------------
-
-
-def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[Variant]:
-    changes: list[Fault] = [
-        RemoveNode(Leader()),
-        TransferLeadership(Follower()),
-        RemoveNode(Follower()),
-    ]
-    if minority_size(len(nodes)) > 1:
-        changes.append(RemoveNode(Minority()))
-    return tuple(changes)
-
-
-_TRANSFERS: Final = tuple(
-    FaultSeries(faults=(TransferLeadership(whom),), period_ns=500 * MS, held_ns=0)
-    for whom in (Follower(), AnyNode())
-)
+_TRANSFERS: Final = (TransferLeadership(Follower()), TransferLeadership(AnyNode()))
 
 # --- the table ---------------------------------------------------------------------
 
-
-@dataclass(frozen=True, slots=True)
-class FaultKind:
-    """A kind of fault.
-
-    Attributes:
-        summary: One line that describes it.
-        variants: A function that returns the concrete faults of this kind, given the nodes. The one
-            aimed at the leader comes first.
-        nodes_min: The size of the smallest cluster in which it can be injected.
-        unsafe_for_leases: True if clocks may go wrong by more than leases allow for.
-    """
-
-    summary: str
-    variants: Callable[[Sequence[NodeId]], Sequence[Variant]]
-    nodes_min: int = 1
-    unsafe_for_leases: bool = False
-
-
-def _always(*variants: Variant) -> Callable[[Sequence[NodeId]], Sequence[Variant]]:
-    return lambda _: variants
-
-
 FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
-    "partition": FaultKind(
-        "links between nodes are cut, in various patterns", _partitions, nodes_min=2
-    ),
-    "kill": FaultKind("processes are killed (SIGKILL) and restarted later", _on_nodes(Kill)),
-    "pause": FaultKind("processes are stopped (SIGSTOP) and resumed later", _on_nodes(Pause)),
-    "slow": FaultKind("links get slower, by a latency with jitter", _always(*_SLOW)),
-    "reset": FaultKind("all connections of a node are broken", _always(*_RESET)),
-    "membership": FaultKind(
-        "nodes are removed and added again, and leadership is transferred",
-        _membership_changes,
-        nodes_min=2,
-    ),
-    "lossy": FaultKind("messages are lost, repeated and reordered", _always(*_LOSSY)),
-    "clock": FaultKind(
-        "clocks are set forward or back, or run far too fast or slow",
-        _always(*_CLOCK),
-        unsafe_for_leases=True,
-    ),
-    "drift": FaultKind("clocks drift apart, too little to break leases", _always(*_DRIFT)),
-    "power": FaultKind("machines lose power, so unsynced writes are lost", _always(*_POWER)),
-    "crash": FaultKind(
-        "processes crash at critical moments, such as between sync and answer", _always(*_CRASH)
-    ),
-    "disk": FaultKind("disks are damaged, wiped, full, slow, read-only or broken", _always(*_DISK)),
-    DAMAGE: FaultKind("files are corrupted, cut short, set back or lost", _damages),
-    "terminate": FaultKind(
-        "processes are asked to end (SIGTERM) and restarted later", _on_nodes(Terminate)
-    ),
-    "restart": FaultKind("processes are ended and immediately restarted", _always(*_RESTARTS)),
-    "crash-loop": FaultKind("one node is killed again after each restart", _crash_loops),
-    "rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
-    "outage": FaultKind("all nodes are down at the same time", _always(*_OUTAGE)),
-    "skew": FaultKind(
-        "clocks run ahead or behind, then are corrected", _always(*_SKEW), unsafe_for_leases=True
-    ),
-    "strobe": FaultKind(
-        "clocks jump forward and back all the time", _always(*_STROBE), unsafe_for_leases=True
-    ),
-    "wall-clock": FaultKind(
-        "only wall clocks are set wrong and corrected, as by an operator or NTP",
-        _always(*_WALL_CLOCK),
-    ),
-    "tear": FaultKind(
-        "nodes are killed during a write, which leaves half a record in the log", _always(*_TEAR)
-    ),
-    "replace": FaultKind(
-        "machines are replaced by empty ones",
-        _always(ReplaceNode(Leader()), ReplaceNode(Follower())),
-        nodes_min=2,
-    ),
-    "slow-close": FaultKind(
-        "nodes die, and their peers learn late that connections ended", _always(*_LATE_ENDS)
-    ),
-    "transfer-storm": FaultKind(
-        "leadership is transferred again and again", _always(*_TRANSFERS), nodes_min=2
-    ),
-    "latency": FaultKind(
-        "links get random delays: normal, exponential or Pareto",
-        _always(
-            SlowLinks(
-                Leader(),
-                Nanos(60 * MS),
-                Nanos(40 * MS),
-                Distribution.NORMAL,
-            ),
-            SlowLinks(
-                AnyNode(),
-                Nanos(100 * MS),
-                Nanos(100 * MS),
-                Distribution.EXPONENTIAL,
-            ),
-            SlowLinks(All(), Nanos(10 * MS), Nanos(10 * MS), Distribution.PARETO),
-        ),
-    ),
-    "throttle": FaultKind(
-        "links carry only a few bytes a second",
-        _always(
-            Impair(Leader(), Throttled(20_000)),
-            Impair(AnyNode(), Throttled(2_000)),
-            Impair(All(), Throttled(50_000)),
-        ),
-    ),
-    "refuse": FaultKind(
-        "connections are broken, and new ones refused", _always(*_impairing(Refusing()))
-    ),
-    "half-open": FaultKind(
-        "connections are closed on one side only",
-        _always(*_impairing(HalfOpen())),
-    ),
-    "crowd": FaultKind(
-        "links allow only a few connections at a time",
-        _always(Impair(Leader(), Crowded(1)), Impair(All(), Crowded(2))),
-    ),
-    "flapping": FaultKind(
-        "nodes are isolated in turn, so that the majority keeps changing",
-        _always(FlappingPrimary(Nanos(1_000 * MS)), FlappingPrimary(Nanos(300 * MS))),
-        nodes_min=2,
-    ),
-    "non-transitive": FaultKind(
+    "partition": FaultKind("links between nodes are cut, in various patterns", _partitions),
+    "partition:isolate": FaultKind("nodes hear no other node, and are heard by none"),
+    "partition:one-way": FaultKind("links are cut in one direction only"),
+    "partition:halves": FaultKind("two halves of the cluster do not hear each other"),
+    "partition:bridge": FaultKind("one node hears two halves that do not hear each other"),
+    "partition:ring": FaultKind("each node hears a majority, but no two hear the same one"),
+    "partition:shun": FaultKind("the leader and a minority do not hear each other"),
+    "partition:sieve": FaultKind("each link is cut by chance, in each direction"),
+    "partition:non-transitive": FaultKind(
         "two nodes do not hear each other, but all others hear both",
-        _always(NonTransitive(), NonTransitive(how=_CRAWL)),
-        nodes_min=2,
+        always(NonTransitive(), NonTransitive(how=_CRAWL)),
     ),
-    "slow-partition": FaultKind(
+    "partition:flapping": FaultKind(
+        "nodes are isolated in turn, so that the majority keeps changing",
+        always(FlappingPrimary(_ms(1_000)), FlappingPrimary(_ms(300))),
+    ),
+    "partition:slow": FaultKind(
         "the cluster is split by slow links instead of cuts",
-        _always(
+        always(
             Isolate(Leader(), how=_CRAWL), Halves(how=_CRAWL), OneWay(Leader(), All(), how=_CRAWL)
         ),
-        nodes_min=2,
     ),
-    "gossip-cut": FaultKind(
-        "heartbeats are lost, but all other messages arrive",
-        _always(
-            Isolate(Leader(), how=_GOSSIP),
-            OneWay(All(), Leader(), how=_GOSSIP),
-            Isolate(All(), how=_GOSSIP),
+    "slow": FaultKind(
+        "links get slower",
+        always(
+            SlowLinks(Leader(), _ms(100), _ms(50)),
+            SlowLinks(AnyNode(), _ms(300), _ms(100)),
+            SlowLinks(All(), _ms(20), _ms(20)),
         ),
-        nodes_min=2,
     ),
-    "pull-cut": FaultKind(
-        "pulls are lost, but all other messages arrive",
-        _always(
-            Isolate(Leader(), how=_PULLS),
-            OneWay(Follower(), All(), how=_PULLS),
-            Isolate(Follower(), how=_PULLS),
+    "slow:uniform": FaultKind("links get a latency with uniform jitter"),
+    "slow:random": FaultKind(
+        "links get random delays: normal, exponential or Pareto",
+        always(
+            RandomDelays(Leader(), _ms(60), _ms(40), Distribution.NORMAL),
+            RandomDelays(AnyNode(), _ms(100), _ms(100), Distribution.EXPONENTIAL),
+            RandomDelays(All(), _ms(10), _ms(10), Distribution.PARETO),
         ),
-        nodes_min=2,
     ),
+    "slow:throttle": FaultKind(
+        "links carry only a few bytes a second",
+        always(Throttle(Leader(), 20_000), Throttle(AnyNode(), 2_000), Throttle(All(), 50_000)),
+    ),
+    "lossy": FaultKind(
+        "messages are lost, repeated and reordered",
+        always(
+            LossyLinks(All(), loss=0.1, duplication=0.1, straggling=0.1),
+            LossyLinks(Leader(), loss=0.3),
+            LossyLinks(AnyNode(), straggling=0.5),
+            LossyLinks(All(), duplication=0.5),
+        ),
+    ),
+    "connections": FaultKind(
+        "connections break", always(ResetConnections(Leader()), ResetConnections(All()))
+    ),
+    "connections:reset": FaultKind("all connections of a node are broken once"),
+    "connections:refuse": FaultKind(
+        "connections are broken, and new ones refused", _on_links(RefuseConnections)
+    ),
+    "connections:half-open": FaultKind(
+        "connections are closed on one side only", _on_links(HalfOpenConnections)
+    ),
+    "connections:limit": FaultKind(
+        "links allow only a few connections at a time",
+        always(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
+    ),
+    "connections:slow-close": FaultKind(
+        "nodes die, and their peers learn late that connections ended", always(*_LATE_ENDS)
+    ),
+    "calls": FaultKind("single remote procedure calls go wrong", always(*_CALLS)),
     **{
-        how.value: FaultKind(f"single calls {RPC_FAULT_PHRASES[how]}", _always(*_rpc_faults(how)))
-        for how in RpcFaultKind
+        f"calls:{how.value}": FaultKind(f"single calls {phrase}")
+        for how, phrase in RPC_FAULT_PHRASES.items()
     },
+    "kill": FaultKind("processes are killed (SIGKILL) and restarted later", _on_nodes(Kill)),
+    "kill:once": FaultKind("a node or a minority is killed, and restarted seconds later"),
+    "kill:terminate": FaultKind(
+        "processes are asked to end (SIGTERM) and restarted later", _on_nodes(Terminate)
+    ),
+    "kill:restart": FaultKind(
+        "processes are ended and immediately restarted",
+        always(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
+    ),
+    "kill:loop": FaultKind("one node is killed again after each restart", _crash_loops),
+    "kill:rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
+    "kill:all": FaultKind(
+        "all nodes are down at the same time",
+        always(Kill(All()), Terminate(All()), Pause(All()), LosePower(All())),
+    ),
+    "pause": FaultKind("processes are stopped (SIGSTOP) and resumed later", _on_nodes(Pause)),
+    "crash": FaultKind(
+        "processes crash at critical moments, such as between sync and answer", always(*_CRASHES)
+    ),
+    "crash:at-call": FaultKind("a process is killed just before or after a write, sync or rename"),
+    "crash:torn": FaultKind(
+        "nodes are killed during a write, which leaves half a record in the log",
+        always(TearLog(Leader()), TearLog(Follower()), TearLog(All())),
+    ),
+    "power": FaultKind(
+        "machines lose power, so unsynced writes are lost",
+        always(
+            LosePower(Leader()),
+            LosePower(AnyNode(), torn=True),
+            LosePower(All()),
+            LosePower(All(), torn=True),
+        ),
+    ),
+    "disk": FaultKind(
+        "disks are full, slow or read-only, or fail to sync",
+        always(
+            SlowDisk(Leader(), _ms(300)),
+            FillDisk(Leader()),
+            FailSync(AnyNode()),
+            ReadOnlyDisk(Leader()),
+            FillDisk(All()),
+            SlowDisk(AnyNode(), _ms(2_000)),
+        ),
+    ),
+    "disk:full": FaultKind("writes fail because there is no room"),
+    "disk:slow": FaultKind("every sync returns late"),
+    "disk:read-only": FaultKind("every change of a file fails"),
+    "disk:fail-sync": FaultKind("the next sync fails"),
+    "damage": FaultKind("files are corrupted, cut short, set back or lost", _damages),
+    "damage:flip-bit": FaultKind(
+        "one bit of a file is flipped", always(FlipBit(Leader()), FlipBit(Follower()))
+    ),
+    "damage:zero-block": FaultKind("a block of a file is overwritten with zeros"),
+    "damage:truncate": FaultKind("a file loses its end", always(TruncateFile(AnyNode()))),
+    "damage:restore": FaultKind(
+        "files are replaced by older copies", always(RestoreFile(AnyNode()))
+    ),
+    "damage:wipe": FaultKind("a node loses all its data", always(LoseDisk(AnyNode()))),
+    "clock": FaultKind(
+        "clocks are set forward or back, or run far too fast or slow",
+        always(
+            BumpClock(Leader(), 10 * SECOND),
+            BumpClock(AnyNode(), -2 * SECOND),
+            BumpClock(AnyNode(), 500 * MS),
+            DriftClock(Leader(), -400_000),
+            DriftClock(AnyNode(), 1_000_000),
+        ),
+    ),
+    "clock:bump": FaultKind("wall clocks are set forward or back, and run on from there"),
+    "clock:rate": FaultKind("clocks run far too fast or slow"),
+    "clock:strobe": FaultKind(
+        "wall clocks jump forward and back all the time",
+        always(
+            StrobeClock(Leader(), _ms(200), _ms(100)),
+            StrobeClock(Follower(), _ms(2_000), _ms(500)),
+            StrobeClock(All(), _ms(50), _ms(20)),
+        ),
+    ),
+    "clock:skew": FaultKind(
+        "wall clocks are set wrong and corrected, as by an operator or NTP",
+        always(
+            SkewClock(Leader(), 8 * SECOND),
+            SkewClock(AnyNode(), -8 * SECOND),
+            SkewClock(All(), 3_600 * SECOND),
+        ),
+    ),
+    "clock:drift": FaultKind(
+        "clocks drift apart, too little to break leases",
+        always(SlightDrift(Leader(), -LEASE_DRIFT_PPM), SlightDrift(Follower(), LEASE_DRIFT_PPM)),
+    ),
+    "membership": FaultKind(
+        "nodes are removed and added again, and leadership is transferred", _membership_changes
+    ),
+    "membership:remove": FaultKind("nodes are removed from the cluster, and added again"),
+    "membership:transfer": FaultKind("leadership is handed to another node", always(*_TRANSFERS)),
+    "membership:replace": FaultKind(
+        "machines are replaced by empty ones",
+        always(ReplaceNode(Leader()), ReplaceNode(Follower())),
+    ),
+    "membership:storm": FaultKind(
+        "leadership is transferred again and again",
+        always(*(_series(500, 0, fault) for fault in _TRANSFERS)),
+    ),
 }
-KINDS: Final = tuple(FAULT_KINDS)
-CRASHES_AT_CALLS: Final = FaultKind(FAULT_KINDS["crash"].summary, _always(*_CRASH_AT_CALLS))
-"""What the kind "crash" stands for if a system has no failpoints for crashes."""
-SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
-"""The nodes of a sample cluster that is large enough for every variant of every kind."""
+"""Every kind, followed by its variants."""
+
+KINDS: Final = tuple(name for name in FAULT_KINDS if ":" not in name)

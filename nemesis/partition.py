@@ -7,9 +7,7 @@ that list first.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Sequence
-from functools import lru_cache
 from itertools import combinations
 from typing import Final
 
@@ -20,7 +18,6 @@ from hearsay.system_under_test.names import NodeId
 
 RING_MIN = 4
 _READABLE_MAX: Final = 20
-_CUT: Final = re.compile(r"(\w+) (<?-x->) (\w+)")
 
 
 def one_way(sources: Iterable[NodeId], targets: Collection[NodeId]) -> frozenset[Link]:
@@ -75,7 +72,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     """
     count = len(order)
     if 1 < count < RING_MIN:
-        raise ImpossibleShape(f"majorities-ring needs at least {RING_MIN} nodes, not {count}")
+        raise ImpossibleShape(f"partition:ring needs at least {RING_MIN} nodes, not {count}")
     reach = (count // 2 + 1) // 2
     return frozenset().union(
         *(
@@ -84,23 +81,6 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
             if min(j - i, count - (j - i)) > reach
         )
     )
-
-
-@lru_cache(maxsize=64)  # Callers ask for each operation, and 50 nodes have 2,450 links.
-def cuts_in(words: str) -> tuple[Link, ...]:
-    """Parse a text that contains the output of ``describe_cuts``; return the cut links, sorted."""
-    found = set[Link]()
-    for source, arrow, target in _CUT.findall(words):
-        found.add(Link(source, target))
-        if arrow.startswith("<"):
-            found.add(Link(target, source))
-    return tuple(sorted(found))
-
-
-def condition_in(words: str) -> str:
-    """Return what a partition's record says of links that it only degrades; "" if it cuts them."""
-    found = re.search(rf"([^;]+): {_CUT.pattern}", words)
-    return found[1].strip() if found else ""
 
 
 def describe_cuts(links: Iterable[Link]) -> str:
@@ -112,15 +92,9 @@ def describe_cuts(links: Iterable[Link]) -> str:
             said.append(f"{link.source} -x-> {link.target}")
         elif by_number(link.source) < by_number(link.target):
             said.append(f"{link.source} <-x-> {link.target}")
+    if len(said) > _READABLE_MAX:
+        return f"{', '.join(said[:3])} and {len(said) - 3:,} more"
     return ", ".join(said) or "nothing to cut"
-
-
-def abridge_cuts(words: str) -> str:
-    """Shorten a text in which ``describe_cuts`` has listed more links than people would read."""
-    cuts = list(_CUT.finditer(words))
-    if len(cuts) <= _READABLE_MAX:
-        return words
-    return f"{words[: cuts[2].end()]} and {len(cuts) - 3:,} more{words[cuts[-1].end() :]}"
 
 
 def describe_silence(links: Collection[Link]) -> str:

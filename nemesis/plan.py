@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.follow_up import followed_up
-from hearsay.nemesis.kinds import Variant, steps_of
+from hearsay.nemesis.kinds import Form, steps_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.trigger import Leads, Trigger
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
@@ -67,16 +67,16 @@ def plan(
 ) -> Schedule:
     """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
-    The kinds take turns, and each kind uses all its variants before it repeats one. If the run is
+    The kinds take turns, and each kind uses all its forms before it repeats one. If the run is
     too short for ``pace``, a single fault lasts from 25% to 75% of the run.
 
     Args:
         rng: The only source of randomness.
-        kinds: Kinds, or names of single faults.  Without any there is only ``HealAll``.
+        kinds: Kinds, or variants of kinds.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
         pace: The timing of the faults; the default gives six faults in 30 s.
-        leader_first: True if each kind begins with the variant aimed at the leader.
+        leader_first: True if each kind begins with the form aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
         at_events: True if each fault is followed by one that strikes at an event.
@@ -93,12 +93,12 @@ def plan(
     if at_events and catalogue.unseen.keys() >= {*get_args(Trigger)}:
         raise ImpossiblePlan(f"--at-events has no event to wait for: {catalogue.unseen[Leads]}")
     pace = pace or Pace()
-    # "lossy" keeps the last place that its former name gave it, so that seeds keep their schedules.
+    # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind))
-    variants = [catalogue.variants(kind, nodes) for kind in ordered]
+    forms = [catalogue.forms(kind, nodes) for kind in ordered]
     steps: list[Timed] = []
-    for _ in range(at_once if variants else 0):
-        decks = [_dealt(rng, known, leader_first=leader_first) for known in variants]
+    for _ in range(at_once if forms else 0):
+        decks = [_dealt(rng, known, leader_first=leader_first) for known in forms]
         windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
         if at_events:
             steps += _pairs(rng, windows, dealt, catalogue, until_ns - pace.tail_ns)
@@ -111,9 +111,9 @@ def plan(
 
 
 def _layer(
-    windows: Sequence[tuple[int, int]], variants: Iterator[Variant], until_ns: int, pace: Pace
+    windows: Sequence[tuple[int, int]], forms: Iterator[Form], until_ns: int, pace: Pace
 ) -> list[Timed]:
-    """Schedule one item of ``variants`` in each time window, and return the timed faults.
+    """Schedule one item of ``forms`` in each time window, and return the timed faults.
 
     A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
     several. If a series outlasts its window, the next item begins later. Faults that would last
@@ -123,7 +123,7 @@ def _layer(
     free_ns = 0
     for window_ns, duration_ns in windows:
         at_ns = max(window_ns, free_ns)
-        coming = steps_of(next(variants), at_ns, duration_ns)
+        coming = steps_of(next(forms), at_ns, duration_ns)
         last_ns = max(until_ns - pace.tail_ns, window_ns + duration_ns)
         fitting = [step for step in coming if step.at_ns + step.duration_ns <= last_ns]
         if not fitting and at_ns == window_ns:
@@ -136,11 +136,11 @@ def _layer(
 def _pairs(
     rng: random.Random,
     windows: Sequence[tuple[int, int]],
-    variants: Iterator[Variant],
+    forms: Iterator[Form],
     catalogue: Catalogue,
     last_ns: int,
 ) -> list[Timed]:
-    """Schedule an item of ``variants`` and its follow-up in every two windows.
+    """Schedule an item of ``forms`` and its follow-up in every two windows.
 
     A series keeps all its steps, and delays what comes after it.  If it would last beyond
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
@@ -152,9 +152,9 @@ def _pairs(
         end_ns = sum(windows[min(number + 1, len(windows) - 1)])
         if end_ns == at_ns + duration_ns:  # The last window is shared.
             duration_ns = _whole(duration_ns // 4)
-        first = steps_of(next(variants), at_ns + late_ns, duration_ns)
+        first = steps_of(next(forms), at_ns + late_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
-        for part in followed_up(rng, first, next(variants), window_ns, catalogue):
+        for part in followed_up(rng, first, next(forms), window_ns, catalogue):
             fitting = [step for step in part if step.end_ns <= last_ns]
             if len(fitting) < len(part):
                 return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
@@ -190,7 +190,7 @@ def _whole(time_ns: int) -> int:
     return time_ns // MS * MS
 
 
-def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator[Variant]:
+def _in_turn(rng: random.Random, decks: Sequence[Iterator[Form]]) -> Iterator[Form]:
     """Yield faults forever, in rounds: one of each fault kind, in random order.
 
     ``decks`` has one endless iterator for each kind.
@@ -200,16 +200,14 @@ def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator
             yield next(deck)
 
 
-def _dealt(
-    rng: random.Random, variants: Sequence[Variant], *, leader_first: bool
-) -> Iterator[Variant]:
-    """Yield the variants of one fault kind forever, shuffled anew for each round.
+def _dealt(rng: random.Random, forms: Sequence[Form], *, leader_first: bool) -> Iterator[Form]:
+    """Yield the forms of one fault kind forever, shuffled anew for each round.
 
-    ``variants[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
+    ``forms[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
     """
-    first, *others = variants
+    first, *others = forms
     if leader_first:
         yield first
         yield from rng.sample(others, len(others))
     while True:
-        yield from rng.sample(variants, len(variants))
+        yield from rng.sample(forms, len(forms))

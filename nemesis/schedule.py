@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import reduce
+from operator import getitem
 from typing import Final
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.histories.cluster.fault_effects import rename_former_kinds
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.trigger import Trigger
+from hearsay.old_names import OLD_FAULTS
 from hearsay.system_under_test.names import Nanos
 
 SCHEMA_VERSION: Final = 1
@@ -151,12 +153,18 @@ def decode(text: bytes) -> Schedule:
             raise MalformedSchedule(
                 f"schema_version: {version}, but this program reads only version {SCHEMA_VERSION}"
             )
-        return msgspec.json.decode(rename_former_kinds(text), type=Schedule)
+        return msgspec.json.decode(text, type=Schedule)
     except msgspec.ValidationError as error:
         # The error of our own check says more than the one that msgspec wraps it in.
         if isinstance(error.__cause__, MalformedSchedule):
             raise error.__cause__ from None
-        raise MalformedSchedule(_located(*misfit_of(error))) from error
+        field, problem = misfit_of(error)
+        if field[-2:] == ("fault", "kind"):
+            name = str(reduce(getitem, field[:-1], msgspec.json.decode(text)).get("kind"))
+            problem = (
+                f"{name!r} is now written {OLD_FAULTS[name]}" if name in OLD_FAULTS else problem
+            )
+        raise MalformedSchedule(_located(field, problem)) from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedSchedule(f"not JSON: {error}") from error
 

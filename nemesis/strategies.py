@@ -7,7 +7,7 @@ development dependency.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, get_args
 
 from hypothesis import strategies as st
 
@@ -22,7 +22,6 @@ from hearsay.nemesis.fault import (
     FlappingPrimary,
     FlipBit,
     Halves,
-    Impair,
     Isolate,
     Kill,
     LeaderSide,
@@ -47,6 +46,14 @@ from hearsay.nemesis.fault import (
     TearLog,
     Terminate,
     TransferLeadership,
+)
+from hearsay.nemesis.faults.network import (
+    AnyCallFault,
+    CloseSlowly,
+    HalfOpenConnections,
+    LimitConnections,
+    RefuseConnections,
+    Throttle,
 )
 from hearsay.nemesis.partition import RING_MIN
 from hearsay.nemesis.schedule import Schedule, Timed, arrange
@@ -128,7 +135,7 @@ def partitions(nodes: Sequence[NodeId]) -> st.SearchStrategy[PartitionFault]:
     target = targets(nodes)
     how = st.one_of(st.just(Cut()), conditions())
     shapes: list[st.SearchStrategy[PartitionFault]] = [
-        st.builds(Isolate, target, how=how),
+        st.builds(Isolate, target, st.booleans(), how=how),
         st.builds(Halves, st.sampled_from(LeaderSide), how=how),
         st.builds(OneWay, target, target, how=how),
         st.builds(Bridge, how=how),
@@ -150,7 +157,14 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         partitions(nodes),
         st.builds(Pause, target),
         st.builds(SlowLinks, target, LATENCIES),
-        st.builds(Impair, target, conditions()),
+        st.builds(Throttle, target, st.integers(1_000, 1_000_000)),
+        st.builds(RefuseConnections, target),
+        st.builds(HalfOpenConnections, target),
+        st.builds(LimitConnections, target, st.integers(1, 10)),
+        st.builds(CloseSlowly, target, LATENCIES),
+        st.sampled_from(get_args(AnyCallFault)).flatmap(
+            lambda kind: st.builds(kind, target, probability=PROBABILITIES)
+        ),
         st.builds(FlappingPrimary, LATENCIES),
         st.builds(ResetConnections, target),
         st.builds(LosePower, target, st.booleans()),

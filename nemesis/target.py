@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.errors import NobodyToHit, UnknownNode
-from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.names import NodeId, WrongField
 
 
 class Named(Struct, frozen=True, tag_field="role", tag="named"):
@@ -21,7 +21,7 @@ class Named(Struct, frozen=True, tag_field="role", tag="named"):
 
     def __post_init__(self) -> None:
         if not self.nodes or len(frozenset(self.nodes)) < len(self.nodes):
-            raise ValueError(f"nodes: {self.nodes!r} must name at least one node, each once")
+            raise WrongField("nodes", f"{self.nodes!r} must name at least one node, each once")
 
 
 class Leader(Struct, frozen=True, tag_field="role", tag="leader"):

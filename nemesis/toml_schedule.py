@@ -6,7 +6,6 @@ This module is pure: it does no input or output.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any, Final, get_args
@@ -17,21 +16,32 @@ from msgspec.structs import replace
 from hearsay.durations import nanoseconds_in
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.histories.op import SECOND
-from hearsay.histories.spelling import choose_from, did_you_mean
+from hearsay.histories.spelling import choose_from
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import Custom, Fault, HealAll
+from hearsay.nemesis.fault import Custom, Fault, HealAll, kind_of
 from hearsay.nemesis.fitting import misfit_of_step
+from hearsay.nemesis.kinds import (
+    FAULT_KINDS,
+    KINDS,
+    SAMPLE_NODES,
+    FaultSeries,
+    faults_of,
+    forms_of,
+    variants_of,
+    why_unknown,
+)
 from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
 from hearsay.nemesis.target import WORDS, parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.nemesis.trigger import Trigger
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.conditions import Condition
+from hearsay.system_under_test.names import Nanos, NodeId, WrongField
 
 _LONGEST: Final = f"{TIME_MAX_NS // SECOND // 3600} hours"
 _TOP: Final = ("fault", "heal_at")
 _TARGETS: Final = frozenset({"target", "source", "dest"})
-_WHEN: Final = frozenset({"at", "when", "lasts", "every", "times"})
+_STEP: Final = ("kind", "at", "when", "lasts", "every", "times")
 
 
 def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Schedule:
@@ -91,7 +101,7 @@ def _fields(value: msgspec.Struct) -> dict[str, Any]:
 
 
 def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
-    """Yield "name = value" for each field; this undoes ``_as_stored``."""
+    """Yield "name = value" for each field; this undoes ``_Table._stored``."""
     for name, value in stored.items():
         if name.endswith("_ns"):
             yield f"{name.removesuffix('_ns')} = {_format_time(value)}"
@@ -130,7 +140,7 @@ class _Table:
         self._place: Field = ("fault", number)
 
     def steps(self, nodes: Sequence[NodeId], steps_max: int) -> Iterator[Timed]:
-        when = self._trigger()
+        when = self._nested("when", "event", Trigger) if "when" in self._table else None
         at, lasts = self._time("at", None if when is None else 0), self._time("lasts", 0)
         every, times = self._time("every", 0), self._table.get("times", 1)
         if not isinstance(times, int) or isinstance(times, bool) or times < 1:
@@ -151,35 +161,6 @@ class _Table:
         for number in range(times):
             yield replace(step, at_ns=Nanos(at + number * every))
 
-    def _trigger(self) -> Trigger | None:
-        if (given := self._table.get("when")) is None:
-            return None
-        if not isinstance(given, dict):
-            problem = f'{given!r} is not a table; write it like {{event = "log", pattern = "..."}}'
-            raise self._wrong("when", problem)
-        kinds = {kind.__struct_config__.tag: kind for kind in get_args(Trigger)}
-        if (kind := kinds.get(str(given.get("event")))) is None:
-            problem = f"{given['event']!r} is unknown" if "event" in given else "is missing"
-            advice = choose_from(str(given.get("event", "")), map(str, kinds))
-            raise self._wrong("when.event", f"{problem}; {advice}")
-        known = {name.removesuffix("_ns"): name for name in ("event", *kind.__struct_fields__)}
-        stored = {}
-        for name, value in given.items():
-            if name not in known:
-                problem = f"unknown field; {choose_from(name, sorted(known))}"
-                raise self._wrong(f"when.{name}", problem)
-            place = (*self._place, "when", name)
-            stored[known[name]] = (
-                value if name in known.values() else _duration(value, self._text, place)
-            )
-        try:
-            trigger: Trigger = msgspec.convert(stored, kind)
-        except msgspec.ValidationError as error:
-            where, problem = misfit_of(error, kind)
-            name, problem = (str(where[0]), problem) if where else problem.split(": ", 1)
-            raise self._wrong(f"when.{name.removesuffix('_ns')}", problem) from error
-        return trigger
-
     def _time(self, field: str, default: int | None) -> int:
         if field not in self._table and default is not None:
             return default
@@ -190,81 +171,86 @@ class _Table:
             raise self._wrong(field, f"{self._table[field]!r} is negative")
         return value
 
-    def _fault(self) -> Fault:
-        given = {name: value for name, value in self._table.items() if name not in _WHEN}
-        stored = _as_stored(given)
-        if (own := self._catalogue.own(given.get("kind"))) is not None:
-            stored = {**msgspec.to_builtins(own), **stored, "kind": "custom", "name": own.name}
-        try:
-            fault: Fault = msgspec.convert(stored, Fault)
-        except msgspec.ValidationError as error:
-            raise self._invalid(error) from error
-        if isinstance(fault, HealAll):
+    def _fault(self) -> Any:
+        if "kind" not in self._table:
+            raise self._wrong("kind", "is missing")
+        name = str(self._table["kind"]).replace("_", "-")
+        if name == kind_of(HealAll()):
             problem = "heal-all is added to every schedule automatically; set its time with heal_at"
             raise self._wrong("kind", problem)
-        self._require_known(given, fault, ())
-        return fault
+        if name not in self._catalogue.kinds:
+            raise self._wrong("kind", why_unknown(name, self._catalogue.kinds))
+        if name in (classes := _by_tag(Fault)):
+            return self._convert(self._table, classes[name], "", _STEP)
+        usual = self._first_fault(name)
+        return self._convert(self._table, type(usual), "", _STEP, msgspec.to_builtins(usual))
 
-    def _require_known(self, given: Mapping[str, Any], made: msgspec.Struct, path: Field) -> None:
-        """Refuse unknown keys in a TOML table, at any depth; msgspec would ignore them.
+    def _first_fault(self, name: str) -> Fault:
+        """Return the fault whose fields are the defaults of a name without a class of its own."""
+        if name in KINDS:
+            variants = ", ".join(variants_of(name))
+            raise self._wrong("kind", f"{name} has several variants; choose one of {variants}")
+        first = forms_of(name, SAMPLE_NODES, self._catalogue.kinds)[0]
+        if name in FAULT_KINDS and isinstance(first, FaultSeries):
+            single = kind_of(first.faults[0])
+            raise self._wrong("kind", f"{name} is a series; repeat {single} with every and times")
+        return faults_of([first])[0]
 
-        ``given`` is the table, and ``made`` is the struct that msgspec converted it to.
-        """
-        known = {str(made.__struct_config__.tag_field), *made.__struct_fields__}
+    def _nested(self, field: str, tag: str, union: object) -> Any:
+        """Return the member of ``union`` that the table in ``field`` names in its field ``tag``."""
+        given, classes = self._table[field], _by_tag(union)
+        if not isinstance(given, dict):
+            raise self._wrong(field, f'{given!r} is not a table; write it like {{{tag} = "..."}}')
+        if (name := str(given.get(tag, ""))) not in classes:
+            problem = f"{name!r} is unknown" if name else "is missing"
+            raise self._wrong(f"{field}.{tag}", f"{problem}; {choose_from(name, classes)}")
+        return self._convert(given, classes[name], f"{field}.", (tag,))
+
+    def _convert(
+        self,
+        given: Mapping[str, Any],
+        kind: type[msgspec.Struct],
+        prefix: str,
+        others: Sequence[str],
+        defaults: Mapping[str, Any] | None = None,
+    ) -> Any:
+        """Make a ``kind`` of the fields in ``given``, which may also have the fields ``others``."""
+        known = {name.removesuffix("_ns"): name for name in kind.__struct_fields__}
+        stored = dict(defaults or {})
         for name, value in given.items():
-            (stored,) = _as_stored({name: value})
-            if stored not in known:
-                fields = {each.removesuffix("_ns") for each in (known if path else _WHEN | known)}
-                place = (*self._place, *path, name)
-                raise _wrong(
-                    self._text, place, f"unknown field; {choose_from(name, sorted(fields))}"
-                )
-            if isinstance(value, dict):
-                self._require_known(value, getattr(made, stored), (*path, name))
+            if name in known:
+                stored[known[name]] = self._stored(prefix + name, known[name], value)
+            elif name not in others:
+                advice = choose_from(name, sorted({*known, *others}))
+                raise self._wrong(prefix + name, f"unknown field; {advice}")
+        try:
+            return msgspec.convert(stored, kind)
+        except msgspec.ValidationError as error:
+            where, problem = misfit_of(error, kind)
+            if not where and isinstance(cause := error.__cause__, WrongField):
+                where, problem = (cause.field,), cause.problem
+            raise self._wrong(prefix + str(where[0]).removesuffix("_ns"), problem) from error
 
-    def _invalid(self, error: msgspec.ValidationError) -> MalformedSchedule:
-        tags = {each.__struct_config__.tag: each for each in get_args(Fault)}
-        where, problem = misfit_of(error, tags.get(str(self._table.get("kind"))))
-        if len(where) > 1 and isinstance(self._table.get(str(where[0])), dict):
-            problem = f"{where[1]}: {problem}"
-        stored = str(where[0]) if where else ""
-        if not stored and (named := re.match(r"(\w+): ", problem)):
-            stored, problem = named[1], problem[named.end() :]
-        field = stored if stored in self._table else stored.removesuffix("_ns")
-        if stored != field and field in self._table and problem == "is missing":
-            problem = f'{self._table[field]!r} is not a time; write it like "500 ms"'
-        for name in self._table if problem == "is missing" and len(where) == 1 else ():
-            if question := did_you_mean(name, [field]):
-                return self._wrong(name, f"unknown field; {question}")
-        if field == "kind" and field in self._table:
-            kinds = [tag for tag, each in tags.items() if each not in {HealAll, Custom}]
-            kinds += filter(self._catalogue.own, self._catalogue.kinds)
-            problem += f"; {choose_from(str(self._table[field]), map(str, kinds))}"
-        return self._wrong(field, problem)
+    def _stored(self, field: str, stored_name: str, value: Any) -> Any:
+        """Return ``value`` as ``schedule.json`` has it: nanoseconds, and tagged targets."""
+        if field == "how":
+            return msgspec.to_builtins(self._nested("how", "condition", Condition))
+        if field in _TARGETS and isinstance(value, str):
+            return msgspec.to_builtins(parse_target(value))
+        if field in _TARGETS:
+            return {"role": "named", "nodes": value}
+        if not stored_name.endswith("_ns"):
+            return value
+        if not (isinstance(value, str) or field.startswith("when.")):  # 30 s, or 30 ms?
+            raise self._wrong(field, f'{value!r} is not a time; write it like "500 ms"')
+        return _duration(value, self._text, (*self._place, *field.split(".")))
 
     def _wrong(self, field: str, problem: str) -> MalformedSchedule:
         return _wrong(self._text, (*self._place, *field.split(".")), problem)
 
 
-def _as_stored(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert TOML fields to their form in ``schedule.json``: nanoseconds, and tagged targets.
-
-    The fields keep their order.
-    """
-    stored: dict[str, Any] = {}
-    for name, value in given.items():
-        match value:
-            case dict():
-                stored[name] = _as_stored(value)
-            case str() if name in _TARGETS:
-                stored[name] = msgspec.to_builtins(parse_target(value))
-            case list() if name in _TARGETS:
-                stored[name] = {"role": "named", "nodes": value}
-            case str() if (time := nanoseconds_in(value)) is not None and time <= TIME_MAX_NS:
-                stored[f"{name}_ns"] = round(time)
-            case _:
-                stored[name] = value
-    return stored
+def _by_tag(union: object) -> dict[str, type[msgspec.Struct]]:
+    return {member.__struct_config__.tag: member for member in get_args(union)}
 
 
 def _duration(value: object, text: str, field: Field) -> int:

@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from hearsay.nemesis.globs import anywhere, matches, require_glob
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.names import Nanos, NodeId, WrongField
 
 LINE_MAX: Final = 200
 """The journal quotes at most this many characters of the log line that fired a fault."""
@@ -53,11 +53,11 @@ class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unkn
 
     def __post_init__(self) -> None:
         if self.count < 1:
-            raise ValueError(f"count: {self.count} is too small; it must be at least 1")
+            raise WrongField("count", f"{self.count} is too small; it must be at least 1")
         if self.after_ns < 0:
-            raise ValueError("after_ns: the time is negative")
+            raise WrongField("after_ns", "the time is negative")
         if self.within_ns is not None and self.within_ns <= 0:
-            raise ValueError("within_ns: the time must be positive")
+            raise WrongField("within_ns", "the time must be positive")
 
     def matches(self, event: Occurrence, quiet_ns: int) -> bool:
         """Return whether ``event`` counts; the same last happened ``quiet_ns`` before it."""
@@ -89,7 +89,7 @@ class LogsLine(_Trigger, frozen=True, tag="log"):
             re.compile(self.pattern)
         except (re.error, OverflowError, RecursionError) as error:
             problem = f"{self.pattern!r} is not a regular expression: {error}"
-            raise ValueError(f"pattern: {problem}") from error
+            raise WrongField("pattern", problem) from error
 
     def _is_about(self, subject: str, quiet_ns: int) -> bool:
         del quiet_ns
@@ -113,7 +113,7 @@ class ChangesFile(_Trigger, frozen=True, tag="file"):
         super().__post_init__()
         require_glob("glob", self.glob)
         if self.quiet_ns < 0:
-            raise ValueError("quiet_ns: the time is negative")
+            raise WrongField("quiet_ns", "the time is negative")
 
     def _is_about(self, subject: str, quiet_ns: int) -> bool:
         return quiet_ns >= self.quiet_ns and matches(subject, anywhere(self.glob))

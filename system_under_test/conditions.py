@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias, assert_never
 
 from msgspec import Struct
 
-from hearsay.system_under_test.names import MS, Nanos
+from hearsay.system_under_test.names import MS, Nanos, WrongField
 
 JITTERS_MAX: Final = 100.0
 """The cap on exponential and Pareto delays: they add at most this many times the jitter."""
@@ -57,7 +57,7 @@ class Slow(Struct, frozen=True, tag_field="condition", tag="slow"):
     def __post_init__(self) -> None:
         _above_0("latency_ns", self.latency_ns)
         if not 0 <= self.jitter_ns <= self.latency_ns:
-            raise ValueError(f"jitter_ns: {self.jitter_ns} is not in 0..{self.latency_ns}")
+            raise WrongField("jitter_ns", f"{self.jitter_ns} is not in 0..{self.latency_ns}")
 
 
 class Throttled(Struct, frozen=True, tag_field="condition", tag="throttle"):
@@ -85,7 +85,7 @@ class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
         _above_0("latency_ns", self.latency_ns)
 
 
-class Crowded(Struct, frozen=True, tag_field="condition", tag="crowd"):
+class Crowded(Struct, frozen=True, tag_field="condition", tag="limit"):
     """A limit on the number of connections from a link's source to its target.
 
     Further connections are refused, so the source gets an error. If more exist when the limit is
@@ -112,7 +112,7 @@ class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
     def __post_init__(self) -> None:
         _above_0("period_ns", self.period_ns)
         if not 0 <= self.turn < self.turns:
-            raise ValueError(f"turn: {self.turn} is not in 0..{self.turns - 1}")
+            raise WrongField("turn", f"{self.turn} is not in 0..{self.turns - 1}")
 
     def cuts_in(self, period: int) -> bool:
         """Return whether the link is cut in this period, counted from 0."""
@@ -174,7 +174,7 @@ class RpcFault(Struct, frozen=True, tag_field="condition", tag="calls"):
         _probability("probability", self.probability)
         _above_0("latency_ns", self.latency_ns)
         if not 1 <= self.status <= 16:
-            raise ValueError(f"status: {self.status} is not a gRPC error code (1..16)")
+            raise WrongField("status", f"{self.status} is not a gRPC error code (1..16)")
 
 
 CallCondition: TypeAlias = Lossy | RpcFault
@@ -182,15 +182,6 @@ CallCondition: TypeAlias = Lossy | RpcFault
 Condition: TypeAlias = (
     Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
 )
-
-
-def name_of(condition: Condition) -> str:
-    """Return the condition's name as journals write it, such as "half-open" or "drop-reply"."""
-    if isinstance(condition, RpcFault):
-        return condition.how.value
-    tag = condition.__struct_config__.tag
-    assert isinstance(tag, str)
-    return tag
 
 
 def describe_condition(condition: Condition) -> str:
@@ -359,9 +350,9 @@ def concerns(methods: Collection[str], method: str) -> bool:
 
 def _above_0(name: str, value: int) -> None:
     if value <= 0:
-        raise ValueError(f"{name}: {value} is not positive")
+        raise WrongField(name, f"{value} is not positive")
 
 
 def _probability(name: str, value: float) -> None:
     if not 0 <= value <= 1:
-        raise ValueError(f"{name}: {value} is not in 0..1")
+        raise WrongField(name, f"{value} is not in 0..1")

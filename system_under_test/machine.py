@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.system_under_test.names import Nanos
+from hearsay.system_under_test.names import Nanos, WrongField
 
 
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
@@ -36,7 +36,7 @@ class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
 
     def __post_init__(self) -> None:
         if not -500_000 <= self.ppm <= 1_000_000:
-            raise ValueError(f"ppm: {self.ppm} is not in -500000..1000000")
+            raise WrongField("ppm", f"{self.ppm} is not in -500000..1000000")
 
 
 class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
@@ -48,7 +48,7 @@ class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
     def __post_init__(self) -> None:
         for name in ("offset_ns", "period_ns"):
             if getattr(self, name) <= 0:
-                raise ValueError(f"{name}: {getattr(self, name)} is not positive")
+                raise WrongField(name, f"{getattr(self, name)} is not positive")
 
 
 class Full(Struct, frozen=True, tag_field="condition", tag="full"):
@@ -62,7 +62,7 @@ class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync")
 
     def __post_init__(self) -> None:
         if self.latency_ns <= 0:
-            raise ValueError(f"latency_ns: {self.latency_ns} is not positive")
+            raise WrongField("latency_ns", f"{self.latency_ns} is not positive")
 
 
 class ReadOnly(Struct, frozen=True, tag_field="condition", tag="read-only"):

@@ -15,3 +15,12 @@ SECOND: Final = 1_000_000_000
 
 PPM: Final = 1_000_000
 """One million, the denominator of rates that are given in parts per million."""
+
+
+class WrongField(ValueError):
+    """A field of a fault, a trigger or a condition has an impossible value."""
+
+    def __init__(self, field: str, problem: str) -> None:
+        super().__init__(f"{field}: {problem}")
+        self.field = field
+        self.problem = problem

@@ -12,7 +12,7 @@ from hearsay.checker.raft.polled_logs import holes_in, record_logs
 from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, record_states
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
-from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
+from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.poll import LEADER, LogEntry, NodePoll, Status, between
 from hearsay.histories.op import FOREVER, SECOND
 
@@ -107,7 +107,7 @@ def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:
         event.fault
         for event in events
         if isinstance(event, FaultBegan)
-        and Effect.FORGETS in EFFECTS.get(event.kind, Effect.FORGETS)
+        and may_forget(event.kind)
         and (node in event.nodes or not event.nodes)
     }
     return [e.time for e in events if isinstance(e, FaultBegan | FaultEnded) and e.fault in faults]

@@ -31,11 +31,12 @@ from hearsay.checker.figures import AVAILABILITY
 from hearsay.driver.planning import node_names, plan_faults
 from hearsay.errors import BadInput
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import FlappingPrimary, kind_of
+from hearsay.nemesis.fault import FlappingPrimary
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.network import Partition
-from hearsay.nemesis.kinds import FAULT_KINDS, faults_of
+from hearsay.nemesis.kinds import faults_of, names_in, words_for
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options, settings_in, workload_of
 from hearsay.system_table import BUILT_IN, SYSTEMS
@@ -248,24 +249,25 @@ def _tolerated(
     nodes = node_names(options)
     catalogue = catalogue_of(system)
     suffered, kinds, reasons = catalogue.suffered(nodes), {}, {}
-    for kind in catalogue.kinds:
+    for kind in catalogue.distinct():
         if kind not in suffered:
             reasons[kind] = catalogue.why_not(kind, nodes)
         elif why := _beyond_promise(kind, system, options, catalogue):
             reasons[kind] = why
         else:
-            kinds[kind] = tuple(dict.fromkeys(map(kind_of, faults_of(suffered[kind]))))
+            kinds[kind] = names_in(suffered[kind])
     return kinds, reasons
 
 
 def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name, nodes = type(system).__name__, node_names(options)
-    if not system.tolerates(kind):
+    faults = faults_of(catalogue.forms(kind, nodes))
+    if not all(map(system.tolerates, {kind, *words_for(faults)})):
         return f"{name} does not claim to survive them"
-    if options.reads == "lease" and kind in FAULT_KINDS and FAULT_KINDS[kind].unsafe_for_leases:
+    if options.reads == "lease" and any(map(breaks_leases, faults)):
         return "leases rely on clocks"
-    for fault in faults_of(catalogue.variants(kind, nodes)):
+    for fault in faults:
         damages = is_damage(fault) or (isinstance(fault, NodeFault) and Damageable in fault.needs)
         if damages and not (system.tolerates_damage or catalogue.is_routine(fault)):
             return "only with System.tolerates_damage"

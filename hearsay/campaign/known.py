@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from itertools import chain
 from pathlib import Path
 
 from msgspec import Struct
@@ -14,17 +13,17 @@ from hearsay.campaign.task import Task
 from hearsay.checker.signatures import signature_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.spelling import not_one_of
-from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,
-    faults_of,
-    kinds_that_inject,
-    variants_of,
+    forms_of,
+    is_usual,
+    names_in,
+    why_unknown,
+    without_variant,
 )
 from hearsay.runs.options import RunOptions
 from hearsay.runs.toml_file import TomlFile
-from hearsay.system_under_test.conditions import Cut, name_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 
@@ -60,10 +59,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         return is_of_kind and self.signature in ("", signature)
 
     def applies_to(self, options: RunOptions, faults: Collection[str]) -> bool:
-        """Return whether a run meets all conditions; ``faults`` were injected, by its journal.
-
-        An entry may name a fault as ``--faults`` does ("power"), or the journal ("lose-power").
-        """
+        """Return whether a run meets all conditions; ``faults`` were injected, by its journal."""
         suffered = {name for fault in faults for name in _names_of(fault, options.faults)}
         return (
             self.workload in (None, options.workload, options.workload_alias)
@@ -93,11 +89,7 @@ def read_known(
     """
     file = TomlFile(path)
     entries = file.decode(_File).known
-    stock = faults_of([it for kind in FAULT_KINDS for it in variants_of(kind, SAMPLE_NODES)])
-    possible = {
-        "workload": dict.fromkeys(chain(workloads, WORKLOADS, PEERS)),
-        "faults": dict.fromkeys(chain(faults, FAULT_KINDS, map(kind_of, stock), [name_of(Cut())])),
-    }
+    workloads, faults = [*workloads, *WORKLOADS, *PEERS], [*faults, *FAULT_KINDS]
     for number, entry in enumerate(entries):
         field = "finding" if entry.finding and not entry.signature else "signature"
         if not all((text := getattr(entry, field)).partition(": ")):
@@ -105,10 +97,14 @@ def read_known(
             raise file.wrong(("known", number, field), problem)
         if not entry.reason.strip():
             raise file.wrong(("known", number, "reason"), "is empty; say why this is accepted")
-        named = [("workload", entry.workload), *(("faults", kind) for kind in entry.faults)]
-        for field, name in named if any(map(entry.is_about, systems)) else ():
-            if name is not None and name not in possible[field]:
-                raise file.wrong(("known", number, field), not_one_of(name, possible[field]))
+        if not any(map(entry.is_about, systems)):
+            continue
+        if entry.workload is not None and entry.workload not in workloads:
+            problem = not_one_of(entry.workload, dict.fromkeys(workloads))
+            raise file.wrong(("known", number, "workload"), problem)
+        for name in entry.faults:
+            if name not in faults:
+                raise file.wrong(("known", number, "faults"), why_unknown(name, faults))
     return entries
 
 
@@ -148,9 +144,10 @@ def entries_for(failures: Iterable[tuple[str, Task, Collection[str]]]) -> list[s
 
 def _names_of(fault: str, asked: Collection[str]) -> Iterator[str]:
     """Yield the names of an injected ``fault``, in a run that was ``asked`` for these kinds."""
-    kinds = kinds_that_inject(fault)
-    yield from (fault, *kinds[:1])
-    # A journal does not tell an outage's kill from another, so it counts only if it must be one.
+    kinds = {it for it in FAULT_KINDS if fault in names_in(forms_of(it, SAMPLE_NODES, FAULT_KINDS))}
+    yield fault
+    yield from (it for it in kinds if it == without_variant(fault) or is_usual(it))
+    # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.
     if len(sources := {fault, *kinds}.intersection(asked)) == 1:
         yield from sources
 

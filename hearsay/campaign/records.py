@@ -29,7 +29,6 @@ from hearsay.campaign.task import Task
 from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.exit_codes import ExitCode
 from hearsay.files import read_json, replace_file, writing
-from hearsay.histories.cluster.fault_effects import rename_former_kinds
 
 SCHEMA_VERSION: Final = 1
 
@@ -317,7 +316,7 @@ class CampaignDirectory:
         decoder = msgspec.json.Decoder(Record)
         for number, line in enumerate(data[:whole].splitlines(), start=1):
             try:
-                findings.add(decoder.decode(rename_former_kinds(line)))
+                findings.add(decoder.decode(line))
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise BadInput(f"{self.records}:{number}: {error}") from error
         return findings

@@ -47,11 +47,16 @@ def one_of(table: str) -> Callable[[str], Completions]:
 
 
 def complete_faults(incomplete: str) -> Completions:
-    """Return completions of a comma-separated list: "kill,par" gives "kill,partition"."""
+    """Return completions of a comma-separated list: "kill,par" gives "kill,partition".
+
+    Variants are offered once the colon is typed.
+    """
     from hearsay.nemesis.kinds import FAULT_KINDS
 
     before, comma, last = incomplete.rpartition(",")
-    kinds = ((name, kind.summary) for name, kind in FAULT_KINDS.items())
+    kinds = (
+        (name, kind.summary) for name, kind in FAULT_KINDS.items() if (":" in name) == (":" in last)
+    )
     return [(f"{before}{comma}{name}", said) for name, said in _beginning_with(last, kinds)]
 
 

@@ -48,6 +48,8 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final, assert_never
 
+from msgspec import structs
+
 from hearsay.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -249,18 +251,18 @@ class Driver:
         self._end(process, waiting, outcome if now < waiting.deadline else self._overdue())
         return self._taken()
 
-    def record_injection(
-        self, fault: int, kind: str, nodes: tuple[str, ...], detail: str, now: Nanos
-    ) -> tuple[Effect, ...]:
+    def record_injection(self, began: FaultBegan) -> tuple[Effect, ...]:
         """Record that a fault has begun, and what it does to which nodes."""
+        fault, now = began.fault, began.time
         self._on_fault_reported(now)
         self._faults_held.add(fault)
         heapq.heappush(self._undo_due, (self._pending_ends, fault))
         if (cause := self._times.causes.get(fault)) is not None:
             event, time = cause
             ago_ms = (now - self._start - time) / 1e6
-            detail = "; ".join(filter(None, (f"{ago_ms:.0f} ms after {event.describe()}", detail)))
-        self._journal(FaultBegan(time=now, fault=fault, kind=kind, nodes=nodes, detail=detail))
+            said = (f"{ago_ms:.0f} ms after {event.describe()}", began.detail)
+            began = structs.replace(began, detail="; ".join(filter(None, said)))
+        self._journal(began)
         return self._taken()
 
     def record_miss(self, fault: int, why: str, now: Nanos) -> tuple[Effect, ...]:
@@ -552,7 +554,7 @@ class Driver:
         self._journal(FaultEnded(time=self._now, fault=fault, evidence=evidence, effect=effect))
 
     def _miss(self, fault: int, why: str) -> None:
-        self._journal(Note(time=self._now, text=f"fault {fault} {why}", fault=fault))
+        self._journal(Note(time=self._now, text=why, fault=fault))
 
     # --- calls -------------------------------------------------------------------
 

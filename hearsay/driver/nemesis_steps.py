@@ -9,11 +9,13 @@ from typing import Final, TypeAlias, assert_never
 
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
+from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.op import Nanos
 from hearsay.nemesis.errors import NemesisError, NobodyToHit
+from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.control import SystemUnderTest
+from hearsay.system_under_test.control import CLIENTS, SystemUnderTest
 from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
@@ -94,10 +96,18 @@ class NemesisSteps:
             )
         else:
             self._injected[number] = done
-            effects = self._driver.record_injection(
-                number, done.kind, done.nodes, done.detail, self._now()
+            links = done.links if isinstance(fault, Partition) else ()
+            cuts = sorted((link.source, link.target) for link in links)
+            began = FaultBegan(
+                time=self._now(),
+                fault=number,
+                kind=done.kind,
+                nodes=done.nodes,
+                detail=done.detail,
+                cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
+                leader=done.leader,
             )
-            self._obey(effects)
+            self._obey(self._driver.record_injection(began))
 
     async def _undo(self, number: int) -> None:
         """Undo one fault; tell the driver what effect it has had, or why undoing failed."""

@@ -19,10 +19,9 @@ from hearsay.driver.user_generator import generator_of
 from hearsay.errors import BadInput
 from hearsay.histories.call import Call
 from hearsay.histories.op import Nanos
-from hearsay.histories.spelling import not_one_of
 from hearsay.judging.asked import checkers_of
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError, UnknownFault
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.plan import Pace, plan
@@ -80,7 +79,7 @@ def plan_faults(
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
     until = names.Nanos(int(options.time_s * 1e9))
     try:
-        planned = plan(
+        return plan(
             derive(options.seed, "nemesis"),
             tuple(chain.from_iterable(named)),
             nodes,
@@ -91,12 +90,8 @@ def plan_faults(
             at_events=options.at_events,
             catalogue=catalogue,
         )
-        check_fits(planned, nodes)
-    except UnknownFault as error:
-        raise BadInput(f"--faults: {not_one_of(error.kind, catalogue.suffered())}") from error
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadInput(f"--faults: {error}") from error
-    return planned
 
 
 def _pace(options: RunOptions) -> Pace:

@@ -15,12 +15,12 @@ from typing import Final, NamedTuple
 from hearsay.checker.linearizability.explanation.phrases import Acts
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.call import Add, Append, Ok, Read, Txn, Write
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import format_count
 from hearsay.judging.faults_around import died_restarting, faults_of, shifted_by
-from hearsay.nemesis.partition import cuts_in
 
 
 class Diagnosis(NamedTuple):
@@ -43,12 +43,6 @@ class Diagnosis(NamedTuple):
 
 
 NOTHING: Final = Diagnosis()
-
-_STOPS: Final = frozenset(
-    {"kill", "terminate", "lose-power", "tear-log"}
-    | {"flip-bit", "zero-block", "truncate-file", "restore-file"}
-)
-"""The fault kinds that end a node's process; the node may then lose data that is not on disk."""
 
 
 def add_diagnoses(
@@ -150,7 +144,7 @@ def _disturbed(
 
 def _split_brain(history: History, fault: FaultWindow, node: str) -> str:
     """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
-    cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
+    cuts = set(fault.cuts)
     writes = Counter(
         op.node
         for op in history.ops
@@ -179,9 +173,10 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
     if not fault.began <= earlier.completed <= fault.ended or earlier.node == op.node:
         return ""
     nodes = {earlier.node, op.node}
-    if any({link.source, link.target} == nodes for link in cuts_in(fault.detail)):
+    if any(set(cut) == nodes for cut in fault.cuts):
         return f"while the link between {earlier.node} and {op.node} was cut"
-    is_down = fault.kind in _STOPS | {"pause"} and op.node in fault.nodes
+    stops = effects_of(fault.kind) & (Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS)
+    is_down = stops and op.node in fault.nodes
     return f"while {op.node} was not running" if is_down else ""
 
 
@@ -192,7 +187,7 @@ def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
     clause such as "before n0 was stopped". Otherwise return "".
     """
     is_between = earlier.completed <= fault.began <= op.completed
-    has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
+    has_ended = effects_of(fault.kind) & Effect.ENDS_PROCESS and earlier.node in fault.nodes
     return f"before {earlier.node} was stopped" if is_between and has_ended else ""
 
 

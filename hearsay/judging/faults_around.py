@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.quantities import by_number, list_names, seconds
-from hearsay.nemesis.partition import cuts_in
 
 
 def faults_of(faults: Sequence[FaultWindow], node: str, at: int) -> str:
@@ -56,9 +55,8 @@ def latest_hit(
 
 def _suffered(fault: FaultWindow, node: str) -> str:
     """Describe what a fault did to a node, as in "n0 heard nothing from n1"; "" if nothing."""
-    cuts = cuts_in(fault.detail)
-    deaf = {link.source for link in cuts if link.target == node}
-    mute = {link.target for link in cuts if link.source == node}
+    deaf = {source for source, target in fault.cuts if target == node}
+    mute = {target for source, target in fault.cuts if source == node}
     if both := deaf & mute:
         return f"{node} had no connection to {_names(both)}"
     if deaf:

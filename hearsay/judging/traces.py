@@ -14,7 +14,7 @@ from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial import record_steps
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, Opened, without_calls
-from hearsay.histories.cluster.fault_effects import EFFECTS, Effect
+from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, event_of
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
@@ -98,8 +98,7 @@ def traces_of_run(run: RunDirectory, record: RunRecord, events: Sequence[Event])
         forgetful={
             node
             for event in without_calls(events)
-            if isinstance(event, FaultBegan)
-            and Effect.FORGETS in EFFECTS.get(event.kind, Effect.FORGETS)
+            if isinstance(event, FaultBegan) and may_forget(event.kind)
             for node in event.nodes or nodes
         },
     )

@@ -27,9 +27,8 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
-from hearsay.nemesis.kinds import kinds_that_inject
+from hearsay.nemesis.kinds import words_for
 from hearsay.operating_system import cores
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
@@ -333,7 +332,8 @@ def _is_possible(
     is_fixed = system.roles or overrides(system, "address")
     if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
         return False
-    if not all(map(system.tolerates, _kinds(candidate) - _kinds(original))):
+    new, old = (words_for(step.fault for step in it.steps) for it in (candidate, original))
+    if not all(map(system.tolerates, new - old)):
         return False
     try:
         check_fits(candidate.schedule, node_names(options_of(options, candidate)))
@@ -341,12 +341,6 @@ def _is_possible(
     except MalformedSchedule:
         return False
     return True
-
-
-def _kinds(candidate: Candidate) -> set[str]:
-    """Return the kinds of a candidate's stock faults, as ``--faults`` names them."""
-    injected = (kind_of(step.fault) for step in candidate.steps)
-    return {kind for fault in injected for kind in kinds_that_inject(fault)[:1]}
 
 
 @contextmanager

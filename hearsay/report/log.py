@@ -26,7 +26,6 @@ from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import Nanos
 from hearsay.judging.inspector import read_traces
-from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.node_logs import NodeLogs
 from hearsay.runs.store import RunDirectory
 
@@ -92,7 +91,7 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 )
             case FaultBegan(fault=number, kind=kind, nodes=nodes, detail=detail):
                 kinds[number] = event
-                text = f"fault {number} begins: {kind} ({abridge_cuts(detail)})"
+                text = f"fault {number} begins: {kind} ({detail})"
                 yield LogLine(at=event.time, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
                 began = kinds[number]
@@ -104,10 +103,8 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
             case LogAlarm(node=node, line=line, pattern=pattern):
                 text = f"alarm: the node's log matches {pattern!r}: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
-            case Settled():
+            case Settled() | Note():
                 yield LogLine(at=event.time, source="run", who="", text=event.words)
-            case Note(text=text):
-                yield LogLine(at=event.time, source="run", who="", text=text)
 
 
 def _of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:

@@ -24,8 +24,8 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import by_number
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
-from hearsay.nemesis.kinds import meaning_of
-from hearsay.nemesis.partition import abridge_cuts, condition_in, cuts_in, describe_silence
+from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.partition import describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
@@ -38,6 +38,7 @@ from hearsay.report.wording import (
     elements_at_issue,
     shorten,
 )
+from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import MS
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
@@ -286,12 +287,13 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
 
 def _degradation(fault: FaultWindow) -> str:
     """Return what is wrong with a fault's links, if they are not simply cut: "slow"; else ""."""
-    effects = effects_of(fault.kind)
-    if effects & Effect.DISTURBS_LINKS:
+    if effects_of(fault.kind) & Effect.DISTURBS_LINKS:
         return fault.kind
-    if fault.kind == "flapping-primary":
-        return "cut in turn"
-    return condition_in(fault.detail) if effects & Effect.CUTS_LINKS else ""
+    return "cut in turn" if fault.kind == "partition:flapping" else ""
+
+
+def _meaning(kind: str) -> str:
+    return FAULT_KINDS[kind].summary if kind in FAULT_KINDS else ""
 
 
 def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Json]]:
@@ -305,8 +307,8 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
             "number": number,
             "kind": shorten(fault.kind),
             "nodes": [shorten(node) for node in sorted(fault.nodes, key=by_number)],
-            "detail": shorten(abridge_cuts(fault.detail)),
-            "meaning": describe_silence(cuts) if cuts and not how else meaning_of(fault.kind),
+            "detail": shorten(fault.detail),
+            "meaning": describe_silence(cuts) if cuts and not how else _meaning(fault.kind),
             "began": int(fault.began),
             "ended": min(int(fault.ended), end),
             "cuts": [[link.source, link.target] for link in cuts],
@@ -315,7 +317,7 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
             "colour": _colour_of(fault.kind, cuts=bool(cuts) and not how),
         }
         for number, fault in number_faults(faults)
-        for cuts, how in [(cuts_in(fault.detail), _degradation(fault))]
+        for cuts, how in [([Link(*cut) for cut in fault.cuts], _degradation(fault))]
     ]
 
 

@@ -13,7 +13,6 @@ from typing import Any
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from hearsay.histories.quantities import describe_duration, format_count, list_names
-from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.wording import shorten, visible
 
 
@@ -28,7 +27,7 @@ def environment(package: str, **filters: Callable[..., Any]) -> Environment:
         finalize=_finalize,
     )
     made.filters.update(counted=format_count, duration=describe_duration, short=shorten, **filters)
-    made.filters.update(names=list_names, abridged=abridge_cuts)
+    made.filters.update(names=list_names)
     return made
 
 

@@ -172,8 +172,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     faults: Annotated[
         tuple[str, ...],
         RunOption(
-            help="Kinds of faults, separated by commas ('hearsay faults' lists them), or all, "
-            "or none.",
+            help="Kinds of faults, each alone or as kind:variant, separated by commas "
+            "('hearsay faults' lists them), or all, or none.",
             metavar="KIND,...",
             group=FAULTS,
         ),

@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 from msgspec import structs
 
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.fault import Fault, Halves, Isolate, Pause
+from hearsay.nemesis.fault import Fault, Halves, Isolate, OneWay, Pause, Shun
 from hearsay.nemesis.faults.network import LeaderSide, Partition
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
-from hearsay.nemesis.target import All, AnyNode, Leader, Minority, Named, Target
+from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.shrinking.simpler_steps import certain, retarget, simpler_faults, without_triggers
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
@@ -226,11 +226,17 @@ def _at_leader(step: Timed) -> Timed:
 
 def _was_drawn(fault: Fault, began: FaultBegan) -> bool:
     """Return whether chance chose the nodes, as it also does for a role that no node has."""
-    if began.detail.startswith("random node"):
-        return True
     if isinstance(fault, Halves):
-        return fault.leader_side is LeaderSide.ANY
-    return isinstance(getattr(fault, "target", None), AnyNode | Minority)
+        return fault.leader_side is LeaderSide.ANY or began.leader is None
+    if isinstance(fault, OneWay | Shun) and began.leader is None:
+        return True
+    match getattr(fault, "target", None):
+        case Leader():
+            return began.leader not in began.nodes
+        case Follower():
+            return began.leader is None
+        case target:
+            return isinstance(target, AnyNode | Minority)
 
 
 def _hits_all(fault: Fault) -> bool:

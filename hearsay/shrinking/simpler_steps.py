@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -35,9 +33,6 @@ from hearsay.nemesis.target import Named, Target
 from hearsay.system_under_test import names
 from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.names import MS, SECOND
-
-_CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
-"""Matches one cut link, such as "n0 -x-> n1", in the output of ``describe_cuts``."""
 
 
 def simpler_calls(call: StockCall) -> Iterator[StockCall]:
@@ -86,9 +81,8 @@ def _named(fault: Fault, began: FaultBegan) -> Fault:
         case Halves(how=how):
             return Isolate(hit, how=how)
         case OneWay(how=how):
-            cuts = _CUT.findall(began.detail)
-            ends = (dict.fromkeys(names.NodeId(cut[end]) for cut in cuts) for end in (0, 1))
-            return OneWay(*(Named(tuple(nodes)) for nodes in ends), how=how) if cuts else fault
+            ends = (sorted({names.NodeId(cut[end]) for cut in began.cuts}) for end in (0, 1))
+            return OneWay(*(Named(tuple(it)) for it in ends), how=how) if began.cuts else fault
         case _:
             return retarget(fault, lambda _: hit)
 
@@ -142,7 +136,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         case BumpClock(target=target, offset_ns=offset):
             sign = 1 if offset > 0 else -1
             yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
-        case SkewClock(target=target, offset_ns=offset, wall_only=False):
+        case SkewClock(target=target, offset_ns=offset):
             yield BumpClock(target, offset)
         case StrobeClock(target=target, offset_ns=offset):
             yield BumpClock(target, offset)

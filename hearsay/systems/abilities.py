@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
 from hearsay.errors import BadInput
-from hearsay.histories.cluster.fault_effects import EFFECTS
 from hearsay.mistakes import defined_at
-from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.catalogue import CRASHES_AT_STEPS, Catalogue
 from hearsay.nemesis.fault import (
     CrashAt,
     Custom,
@@ -19,10 +19,9 @@ from hearsay.nemesis.fault import (
     TearLog,
 )
 from hearsay.nemesis.faults.base import LinkFault
-from hearsay.nemesis.faults.clock import sets_only_wall_clock
 from hearsay.nemesis.faults.damage import is_damage, needs_files
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
-from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
+from hearsay.nemesis.kinds import FAULT_KINDS, FaultKind, FaultSeries, Form, always
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
 from hearsay.runs.options import ALL
@@ -62,7 +61,7 @@ FAILPOINTS: Final[Mapping[str, tuple[type, ...]]] = {
 }
 """The capabilities that each group of ``System.failpoints`` gives a system."""
 
-_TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
+_TAKEN: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
 _METHODS: Final = Means("the system's methods")
@@ -93,8 +92,6 @@ def catalogue_of(system: System) -> Catalogue:
         why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
         if why is None and isinstance(fault, CrashAt):
             why = fault.why_unknown(at_calls=at_calls)
-        if sets_only_wall_clock(fault) and "clock" in system.failpoints:
-            why = "has failpoints for clocks; use skew, which in a live run sets the wall clock"
         return f"{type(system).__name__} {why}" if why else trial(means(fault))
 
     def is_routine(fault: Fault) -> bool:
@@ -106,8 +103,11 @@ def catalogue_of(system: System) -> Catalogue:
 
     methods = fault_methods(system)
     own = {name: _kind(name, each) for name, each in methods.items()}
-    if at_calls:
-        own["crash"] = CRASHES_AT_CALLS
+    # A class attribute can declare a kind that is made of stock faults.
+    for name, member in inspect.getmembers(type(system), lambda it: isinstance(it, FaultKind)):
+        own[name.replace("_", "-")] = member
+    if not at_calls:
+        own["crash"] = CRASHES_AT_STEPS
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **own},
         roles=tuple(system.roles),
@@ -209,7 +209,7 @@ def _needs(fault: Fault) -> tuple[type, ...]:
 
 def _kind(name: str, method: FaultMethod) -> FaultKind:
     fault = Custom(parse_target(method.target), name)
-    variant: Variant = fault
+    form: Form = fault
     if not method.holds:
-        variant = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
-    return FaultKind(method.summary or "a fault of the system's own", lambda _: (variant,))
+        form = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
+    return FaultKind(method.summary or "a fault of the system's own", always(form))

@@ -18,7 +18,7 @@ from starlette.routing import Route
 
 from hearsay.campaign.summary import Summary, read_summary
 from hearsay.errors import BadInput
-from hearsay.nemesis.kinds import KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.runs.index import WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
 from hearsay.system_table import BUILT_IN
@@ -87,7 +87,7 @@ class _Site:
                 systems=(BUILT_IN, *index.values("system")),
                 workloads=index.values("workload"),
                 bugs=index.values("bug"),
-                faults=("none", *KINDS),
+                faults=("none", *FAULT_KINDS),
             )
 
     def run(self, request: Request) -> Response:

@@ -159,10 +159,8 @@ class ProgressReader:
                 self._say(event.time, f"{node} died by itself: {status}")
             case LogAlarm(node=node, line=line):
                 self._say(event.time, f"{node} logged: {line}")
-            case Settled():
+            case Settled() | Note():
                 self._say(event.time, event.words)
-            case Note(text=text):
-                self._say(event.time, text)
             case _:
                 assert_never(event)
         self._time = event.time

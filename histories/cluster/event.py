@@ -63,12 +63,15 @@ class Completed(
     node: str = ""
 
 
-class FaultBegan(Struct, frozen=True, kw_only=True, tag_field="event", tag="fault_began"):
+class FaultBegan(
+    Struct, frozen=True, kw_only=True, tag_field="event", tag="fault_began", omit_defaults=True
+):
     """A fault is active from ``time`` on, as the nemesis has confirmed.
 
     ``fault`` numbers the faults of a run from 0. ``kind`` is the name of the fault ("kill",
-    "isolate" ...), ``nodes`` are the nodes that it was aimed at when it began, and ``detail``
-    describes it further ("n0 -x-> n1, n0 -x-> n2").
+    "partition:isolate" ...), ``nodes`` are the nodes that it was aimed at when it began, and
+    ``detail`` describes it further, for people.  ``cuts`` has (source, target) for each link that
+    a partition cuts or degrades.  ``leader`` is the node that the nemesis took for the leader.
     """
 
     time: Nanos
@@ -76,6 +79,8 @@ class FaultBegan(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
     kind: str
     nodes: tuple[str, ...]
     detail: str
+    cuts: tuple[tuple[str, str], ...] = ()
+    leader: str | None = None
 
 
 class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="fault_ended"):
@@ -174,6 +179,10 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omi
     text: str
     fault: int | None = None
     stalled_ns: int = 0
+
+    @property
+    def words(self) -> str:
+        return self.text if self.fault is None else f"fault {self.fault} {self.text}"
 
 
 Event: TypeAlias = (

@@ -6,7 +6,6 @@ expected of the cluster, the fault's colour in reports) is derived from the one 
 
 from __future__ import annotations
 
-import re
 from enum import Flag, auto
 from typing import Final
 
@@ -38,42 +37,38 @@ class Effect(Flag):
     """A working leader gives up its leadership to another node."""
 
 
-_EFFECTS: Final = {
-    Effect.CUTS_LINKS: "isolate halves majorities-ring bridge one-way shun sieve non-transitive"
-    " flapping-primary",
-    Effect.DISTURBS_LINKS: "slow lossy weather reset refuse throttle half-open crowd drop-request"
-    " drop-reply duplicate delay reorder fail slow-close",
-    Effect.ENDS_PROCESS: "kill lose-power tear-log",
-    Effect.ENDS_PROCESS | Effect.HANDS_OVER: "terminate",
-    Effect.ENDS_PROCESS | Effect.FORGETS: "flip-bit zero-block truncate-file restore-file"
-    " lose-disk",
-    Effect.ENDS_PROCESS | Effect.FORGETS | Effect.CHANGES_MEMBERS: "replace-node",
-    Effect.MAY_END_PROCESS: "crash-at",
-    Effect.PAUSES_PROCESS: "pause",
-    Effect.SHIFTS_CLOCK: "drift-clock",
-    Effect.SHIFTS_CLOCK | Effect.TURNS_CLOCK_BACK: "bump-clock skew-clock strobe-clock",
-    Effect.HINDERS_DISK: "fill-disk slow-disk read-only-disk fail-sync",
-    Effect.CHANGES_MEMBERS: "remove-node",
-    Effect.HANDS_OVER: "transfer-leadership",
+_ENDS: Final = Effect.ENDS_PROCESS
+
+EFFECTS: Final = {
+    "partition": Effect.CUTS_LINKS,
+    "partition:slow": Effect.DISTURBS_LINKS,
+    "slow": Effect.DISTURBS_LINKS,
+    "lossy": Effect.DISTURBS_LINKS,
+    "connections": Effect.DISTURBS_LINKS,
+    "calls": Effect.DISTURBS_LINKS,
+    "kill": _ENDS,
+    "kill:terminate": _ENDS | Effect.HANDS_OVER,
+    "pause": Effect.PAUSES_PROCESS,
+    "crash": Effect.MAY_END_PROCESS,
+    "crash:torn": _ENDS,
+    "power": _ENDS,
+    "disk": Effect.HINDERS_DISK,
+    "damage": _ENDS | Effect.FORGETS,
+    "clock": Effect.SHIFTS_CLOCK | Effect.TURNS_CLOCK_BACK,
+    "clock:rate": Effect.SHIFTS_CLOCK,
+    "clock:drift": Effect.SHIFTS_CLOCK,
+    "membership": Effect.CHANGES_MEMBERS,
+    "membership:transfer": Effect.HANDS_OVER,
+    "membership:replace": _ENDS | Effect.FORGETS | Effect.CHANGES_MEMBERS,
 }
-"""The fault kinds ('hearsay docs faults'), space-separated and grouped by their effect on nodes."""
-
-EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in kinds.split()}
-"""The effects of each kind of fault, keyed by its name in the journal."""
-
-_FORMER_NAME: Final = re.compile(rb'("(?:kind|condition|faults)":\s*(?:\[[^]{]*)?)"weather"')
+"""The effects of each kind of fault, and of those variants that differ from their kind."""
 
 
-def rename_former_kinds(stored: bytes) -> bytes:
-    """Return stored JSON with today's names for faults: "lossy" was once called "weather"."""
-    return _FORMER_NAME.sub(rb'\1"lossy"', stored)
+def effects_of(kind: str, unknown: Effect = Effect.NOTHING) -> Effect:
+    """Return what the fault that a journal calls ``kind`` does; ``unknown`` for no stock fault."""
+    return EFFECTS.get(kind, EFFECTS.get(kind.partition(":")[0], unknown))
 
 
-def effects_of(kind: str) -> Effect:
-    """Return what a fault of this kind does; ``Effect.NOTHING`` for an unknown kind."""
-    return EFFECTS.get(kind, Effect.NOTHING)
-
-
-def kinds_that(effect: Effect) -> frozenset[str]:
-    """Return the kinds of faults that have at least one of the flags in ``effect``."""
-    return frozenset(kind for kind, effects in EFFECTS.items() if effects & effect)
+def may_forget(kind: str) -> bool:
+    """Return whether the fault may destroy synced data, as any that is not a stock fault may."""
+    return Effect.FORGETS in effects_of(kind, Effect.FORGETS)

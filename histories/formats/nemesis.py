@@ -30,6 +30,7 @@ _ENDED_BY: Final = {
     "partition": ("heal",),
 }
 """Maps each ``:f`` that starts a fault to those that stop it, apart from "start-X"/"stop-X"."""
+_OUR_NAMES: Final = {"start": "nemesis", "bump-clock": "clock:bump", "strobe-clock": "clock:strobe"}
 
 
 @dataclass(slots=True)
@@ -112,7 +113,7 @@ def _window(fault: _Fault, latest: Nanos) -> FaultWindow:
     value, undone = fault.last_entry.value, fault.undone
     names = list(value) if isinstance(value, list | dict) else []
     return FaultWindow(
-        kind=fault.begun.f.removeprefix("start-") if fault.begun.f != "start" else "nemesis",
+        kind=_OUR_NAMES.get(fault.begun.f, fault.begun.f.removeprefix("start-")),
         nodes=tuple(map(str, names)) if all(isinstance(name, str) for name in names) else (),
         detail=fault.last_entry.error or in_words(value),
         began=fault.began,

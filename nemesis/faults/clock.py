@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test.control import Evidence, Skewable, together
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import Nanos, NodeId
+
+LEASE_DRIFT_PPM: Final = 4_000
+"""A drift that leases tolerate, in parts per million."""
 
 
 class ClockFault(NodeFault, frozen=True):
@@ -44,7 +47,7 @@ class ClockFault(NodeFault, frozen=True):
         return together((Evidence(words, read.effect), read))
 
 
-class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
+class BumpClock(ClockFault, frozen=True, tag="clock:bump"):
     """A fault that sets the target's wall clock forward or back.
 
     A negative ``offset_ns`` sets it back. Undoing the fault does not correct the clock: it runs on
@@ -62,23 +65,19 @@ class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
         )
 
 
-class SkewClock(ClockFault, frozen=True, tag="skew-clock", omit_defaults=True):
-    """A fault that makes the target's wall clock wrong; it is undone by setting it right.
-
-    With ``wall_only``, the simulator may not apply it to the monotonic clocks of its nodes instead.
-    """
+class SkewClock(ClockFault, frozen=True, tag="clock:skew"):
+    """A fault that makes the target's wall clock wrong; it is undone by setting it right."""
 
     offset_ns: int
-    wall_only: bool = False
 
     def condition(self) -> Skewed:
         return Skewed(self.offset_ns)
 
     def _words(self) -> str:
-        return f"off by {self.offset_ns / 1e6:+g} ms{' (only the wall clock)' * self.wall_only}"
+        return f"off by {self.offset_ns / 1e6:+g} ms"
 
 
-class DriftClock(ClockFault, frozen=True, tag="drift-clock"):
+class DriftClock(ClockFault, frozen=True, tag="clock:rate"):
     """A fault that makes the target's clocks run too fast or too slow.
 
     ``ppm`` is the drift in parts per million: positive is fast, negative is slow.
@@ -93,7 +92,11 @@ class DriftClock(ClockFault, frozen=True, tag="drift-clock"):
         return f"runs {abs(self.ppm):,} ppm too {'slow' if self.ppm < 0 else 'fast'}"
 
 
-class StrobeClock(ClockFault, frozen=True, tag="strobe-clock"):
+class SlightDrift(DriftClock, frozen=True, tag="clock:drift"):
+    """A drift that is meant to stay within what leases allow for."""
+
+
+class StrobeClock(ClockFault, frozen=True, tag="clock:strobe"):
     """A fault that makes the target's wall clock jump forward and back again, all the time."""
 
     offset_ns: Nanos
@@ -106,8 +109,11 @@ class StrobeClock(ClockFault, frozen=True, tag="strobe-clock"):
         return f"jumps by {self.offset_ns / 1e6:g} ms and back, every {self.period_ns / 1e6:g} ms"
 
 
-AnyClockFault: TypeAlias = BumpClock | SkewClock | DriftClock | StrobeClock
+AnyClockFault: TypeAlias = BumpClock | SkewClock | DriftClock | SlightDrift | StrobeClock
 
 
-def sets_only_wall_clock(fault: object) -> bool:
-    return isinstance(fault, SkewClock) and fault.wall_only
+def breaks_leases(fault: object) -> bool:
+    """Return whether ``fault`` may make a clock more wrong than leases allow for."""
+    if isinstance(fault, DriftClock):
+        return abs(fault.ppm) > LEASE_DRIFT_PPM
+    return isinstance(fault, ClockFault)

@@ -32,7 +32,7 @@ class DamageFault(NodeFault, frozen=True):
         return await system.start_damaged(*nodes)
 
 
-class LoseDisk(DamageFault, frozen=True, tag="lose-disk"):
+class LoseDisk(DamageFault, frozen=True, tag="damage:wipe"):
     """A fault that kills the target and deletes all its data."""
 
     def describe(self) -> str:
@@ -65,7 +65,7 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
         return f"{self.files or default} of {describe_target(self.target)}"
 
 
-class FlipBit(FileFault, frozen=True, tag="flip-bit"):
+class FlipBit(FileFault, frozen=True, tag="damage:flip-bit"):
     """A fault that kills the target and damages something that was durable on its disk."""
 
     needs = (Damageable, Killable)
@@ -78,7 +78,7 @@ class FlipBit(FileFault, frozen=True, tag="flip-bit"):
         return await (super().do(node, system) if self.files else system.flip_bit(node))
 
 
-class ZeroBlock(FileFault, frozen=True, tag="zero-block"):
+class ZeroBlock(FileFault, frozen=True, tag="damage:zero-block"):
     """A fault that kills the target and overwrites a block of one of its files with zeros."""
 
     how = "zero-block"
@@ -87,7 +87,7 @@ class ZeroBlock(FileFault, frozen=True, tag="zero-block"):
         return f"zero a block in {self._of('a file')}"
 
 
-class TruncateFile(FileFault, frozen=True, tag="truncate-file"):
+class TruncateFile(FileFault, frozen=True, tag="damage:truncate"):
     """A fault that kills the target and cuts off the end of the data in one of its files."""
 
     how = "truncate-file"
@@ -96,7 +96,7 @@ class TruncateFile(FileFault, frozen=True, tag="truncate-file"):
         return f"cut off the end of {self._of('a file')}"
 
 
-class RestoreFile(FileFault, frozen=True, tag="restore-file"):
+class RestoreFile(FileFault, frozen=True, tag="damage:restore"):
     """A fault that kills the target and puts older copies of its files back."""
 
     how = "restore-file"

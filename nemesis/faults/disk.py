@@ -25,7 +25,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class _DiskFaultyKillable(DiskFaulty, Killable, Protocol): ...
 
 
-class LosePower(EndingFault, frozen=True, tag="lose-power"):
+class LosePower(EndingFault, frozen=True, tag="power"):
     """A fault that cuts the target's power: writes that were not synced are lost, or torn."""
 
     torn: Tearing = False
@@ -42,7 +42,7 @@ class LosePower(EndingFault, frozen=True, tag="lose-power"):
         return await system.lose_power(*nodes, torn=self.torn)
 
 
-class TearLog(EndingFault, frozen=True, tag="tear-log"):
+class TearLog(EndingFault, frozen=True, tag="crash:torn"):
     """A fault that kills the target during a write, so that its log ends in a part of a record.
 
     On restart the node must drop the partial record and nothing more, because Raft is not safe if a
@@ -85,7 +85,7 @@ class DiskConditionFault(NodeFault, frozen=True):
         return together((Evidence(f"repaired the disk of {', '.join(nodes)}", met.effect), met))
 
 
-class FillDisk(DiskConditionFault, frozen=True, tag="fill-disk"):
+class FillDisk(DiskConditionFault, frozen=True, tag="disk:full"):
     """A fault that leaves no room on the target's disks."""
 
     needs = (Fillable, Killable)
@@ -97,7 +97,7 @@ class FillDisk(DiskConditionFault, frozen=True, tag="fill-disk"):
         return machine.Full()
 
 
-class SlowDisk(DiskConditionFault, frozen=True, tag="slow-disk"):
+class SlowDisk(DiskConditionFault, frozen=True, tag="disk:slow"):
     """A fault that makes every sync of the target take longer."""
 
     latency_ns: Nanos
@@ -119,7 +119,7 @@ class SlowDisk(DiskConditionFault, frozen=True, tag="slow-disk"):
         return f"{self.latency_ns / 1e6:g} ms"
 
 
-class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="read-only-disk"):
+class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="disk:read-only"):
     """A fault that makes the target's next write fail, so that the node stops."""
 
     silences = True
@@ -131,7 +131,7 @@ class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="read-only-disk"):
         return machine.ReadOnly()
 
 
-class FailSync(DiskConditionFault, frozen=True, tag="fail-sync"):
+class FailSync(DiskConditionFault, frozen=True, tag="disk:fail-sync"):
     """A fault that makes the target's next sync fail, so that the node stops."""
 
     silences = True

@@ -18,7 +18,7 @@ from hearsay.system_under_test.control import (
 from hearsay.system_under_test.names import NodeId
 
 
-class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
+class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):
     """A fault that removes the target's nodes from the cluster, one after the other.
 
     Their processes keep running.  The fault is undone by readmitting them.
@@ -42,7 +42,7 @@ class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
 class _Replaceable(Reconfigurable, Damageable, Killable, Protocol): ...
 
 
-class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
+class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
     """A fault that replaces each targeted node by an empty one, one node after the other.
 
     Each node is removed from the cluster, its process is ended, and its data is deleted. Undoing
@@ -66,7 +66,7 @@ class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
         return Evidence(await system.readmit(nodes) or "all nodes are members again")
 
 
-class TransferLeadership(NodeFault, frozen=True, tag="transfer-leadership"):
+class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
     """A fault that hands leadership to the target.  There is nothing to undo."""
 
     needs = (Transferable,)

@@ -6,9 +6,12 @@ links of a target, usually including its links with clients.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import Enum
-from typing import Final, TypeAlias
+from functools import partial
+from typing import ClassVar, Final, TypeAlias
+
+from msgspec.structs import asdict
 
 from hearsay.nemesis import partition
 from hearsay.nemesis.faults.base import LinkFault, Scene
@@ -26,18 +29,25 @@ from hearsay.nemesis.target import (
     minority_size,
 )
 from hearsay.system_under_test.conditions import (
+    STRAGGLE_MAX_NS,
+    UNAVAILABLE,
     Condition,
+    Crowded,
     Cut,
     Distribution,
     Flapping,
+    HalfOpen,
     Lossy,
+    Refusing,
     RpcFault,
     RpcFaultKind,
     Slow,
+    SlowClose,
+    Throttled,
     describe_condition,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Partitionable, together
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.system_under_test.names import Nanos, NodeId, WrongField
 
 CUT: Final = Cut()
 
@@ -103,22 +113,28 @@ class LeaderSide(Enum):
     MAJORITY = "majority"
 
 
-class Isolate(Partition, frozen=True, tag="isolate"):
-    """A partition in which the target's nodes hear no other node and are heard by none."""
+class Isolate(Partition, frozen=True, omit_defaults=True, tag="partition:isolate"):
+    """A partition in which the target's nodes hear no other node and are heard by none.
+
+    With ``clients``, it also hits their links with clients.
+    """
 
     target: Target
+    clients: bool = False
 
     silences = True
 
     def describe(self) -> str:
-        return self.in_words(f"isolate {describe_target(self.target)}")
+        also = ", from clients too" if self.clients else ""
+        return self.in_words(f"isolate {describe_target(self.target)}{also}")
 
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
         hit = scene.resolve(self.target)
-        return hit, partition.isolate(scene.nodes, hit.nodes)
+        clients = self.clients and not _repeats(self.how)
+        return hit, _links_of(hit.nodes, scene.nodes, clients=clients)
 
 
-class Halves(Partition, frozen=True, tag="halves"):
+class Halves(Partition, frozen=True, tag="partition:halves"):
     """A partition into two random halves that do not hear each other."""
 
     leader_side: LeaderSide = LeaderSide.ANY
@@ -135,7 +151,7 @@ class Halves(Partition, frozen=True, tag="halves"):
         return Resolved(smaller, note), partition.between(smaller, larger)
 
 
-class MajoritiesRing(Partition, frozen=True, tag="majorities-ring"):
+class MajoritiesRing(Partition, frozen=True, tag="partition:ring"):
     """A partition in which each node hears a majority, but no two nodes hear the same one."""
 
     nodes_min = partition.RING_MIN
@@ -148,7 +164,7 @@ class MajoritiesRing(Partition, frozen=True, tag="majorities-ring"):
         return Resolved(tuple(order)), partition.majorities_ring(order)
 
 
-class Bridge(Partition, frozen=True, tag="bridge"):
+class Bridge(Partition, frozen=True, tag="partition:bridge"):
     """A partition in which one random node stays connected to all; the rest split into halves."""
 
     nodes_min = 3
@@ -161,7 +177,7 @@ class Bridge(Partition, frozen=True, tag="bridge"):
         return Resolved((order[0],), "bridge"), partition.bridge(order)
 
 
-class OneWay(Partition, frozen=True, tag="one-way"):
+class OneWay(Partition, frozen=True, tag="partition:one-way"):
     """A partition that cuts links in one direction only.
 
     Messages from ``source`` to ``dest`` are lost; the other direction works. If ``dest`` is chosen
@@ -184,7 +200,7 @@ class OneWay(Partition, frozen=True, tag="one-way"):
         return hit, partition.one_way(origin.nodes, end.nodes)
 
 
-class Shun(Partition, frozen=True, tag="shun"):
+class Shun(Partition, frozen=True, tag="partition:shun"):
     """A partition in which the leader and the target's nodes do not hear each other.
 
     All other links work. A random ``target`` is drawn from the nodes other than the leader.
@@ -207,7 +223,7 @@ class Shun(Partition, frozen=True, tag="shun"):
         return Resolved(hit, leader.note), partition.between(leader.nodes, hit)
 
 
-class Sieve(Partition, frozen=True, tag="sieve"):
+class Sieve(Partition, frozen=True, tag="partition:sieve"):
     """A partition that cuts links between nodes at random.
 
     Each link is cut with probability ``chance``, independently for each direction.
@@ -217,7 +233,7 @@ class Sieve(Partition, frozen=True, tag="sieve"):
 
     def __post_init__(self) -> None:
         if not 0 <= self.chance <= 1:
-            raise ValueError(f"chance: {self.chance} is not in 0..1")
+            raise WrongField("chance", f"{self.chance} is not in 0..1")
 
     def describe(self) -> str:
         return self.in_words(f"cut {self.chance:.0%} of all links at random")
@@ -228,7 +244,7 @@ class Sieve(Partition, frozen=True, tag="sieve"):
         return Resolved(scene.nodes), cut
 
 
-class NonTransitive(Partition, frozen=True, tag="non-transitive"):
+class NonTransitive(Partition, frozen=True, tag="partition:non-transitive"):
     """A partition in which two random nodes do not hear each other, but all others hear both."""
 
     def describe(self) -> str:
@@ -239,7 +255,7 @@ class NonTransitive(Partition, frozen=True, tag="non-transitive"):
         return Resolved(tuple(sorted(order[:2]))), partition.non_transitive(order)
 
 
-class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
+class FlappingPrimary(LinkFault, frozen=True, tag="partition:flapping"):
     """A fault that isolates each node in turn, so that the majority keeps changing."""
 
     period_ns: Nanos
@@ -276,53 +292,114 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
             yield Flapping(self.period_ns, turn, len(nodes)), alone
 
 
-class SlowLinks(Imposed, frozen=True, tag="slow"):
-    """A fault that delays all messages from and to the target's nodes."""
+class Impair(Imposed, frozen=True):
+    """The base class of faults that impose one condition on all links of the target's nodes.
+
+    The fields after ``target`` are the arguments with which ``imposes`` makes that condition.
+    """
+
+    imposes: ClassVar[Callable[..., Condition]]
 
     target: Target
-    latency_ns: Nanos
-    jitter_ns: Nanos = Nanos(0)
-    distribution: Distribution = Distribution.UNIFORM
 
     def __post_init__(self) -> None:
         _ = self.condition  # The condition's constructor validates the values.
 
     @property
-    def condition(self) -> Slow:
-        return Slow(self.latency_ns, self.jitter_ns, self.distribution)
+    def condition(self) -> Condition:
+        fields = asdict(self)
+        del fields["target"]
+        return type(self).imposes(**fields)
+
+    def describe(self) -> str:
+        whom = describe_target(self.target)
+        return f"on the links of {whom}: {describe_condition(self.condition)}"
+
+    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
+        hit = scene.resolve(self.target)
+        return hit, _links_of(hit.nodes, scene.nodes, clients=not _repeats(self.condition))
+
+
+class SlowLinks(Impair, frozen=True, tag="slow"):
+    """A fault that delays all messages from and to the target's nodes."""
+
+    imposes = Slow
+
+    latency_ns: Nanos
+    jitter_ns: Nanos = Nanos(0)
+    distribution: Distribution = Distribution.UNIFORM
 
     def describe(self) -> str:
         whom, span = describe_target(self.target), describe_condition(self.condition)
         return f"make the links of {whom} {span}"
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        return hit, _links_of(hit.nodes, scene.nodes)
+
+class RandomDelays(SlowLinks, frozen=True, tag="slow:random"):
+    distribution: Distribution = Distribution.EXPONENTIAL
 
 
-class Impair(Imposed, frozen=True, tag="impair"):
-    """A fault that imposes the condition ``what`` on all links of the target's nodes.
+class Throttle(Impair, frozen=True, tag="slow:throttle"):
+    imposes = Throttled
 
-    That includes links with clients, unless the condition duplicates requests: clients assume that
-    a request never arrives twice (law 2 of ``ClientSession``).
-    """
-
-    target: Target
-    what: Condition
-
-    @property
-    def condition(self) -> Condition:
-        return self.what
-
-    def describe(self) -> str:
-        return f"on the links of {describe_target(self.target)}: {describe_condition(self.what)}"
-
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        return hit, _links_of(hit.nodes, scene.nodes, clients=not _repeats(self.what))
+    bytes_per_s: int
 
 
-class ResetConnections(LinkFault, frozen=True, tag="reset"):
+class RefuseConnections(Impair, frozen=True, tag="connections:refuse"):
+    imposes = Refusing
+
+
+class HalfOpenConnections(Impair, frozen=True, tag="connections:half-open"):
+    imposes = HalfOpen
+
+
+class LimitConnections(Impair, frozen=True, tag="connections:limit"):
+    imposes = Crowded
+
+    connections_max: int
+
+
+class CloseSlowly(Impair, frozen=True, tag="connections:slow-close"):
+    imposes = SlowClose
+
+    latency_ns: Nanos
+
+
+class CallFault(Impair, frozen=True):
+    """The base class of faults that hit single calls; ``RpcFault`` explains the fields."""
+
+    methods: tuple[str, ...] = ()
+    probability: float = 1.0
+
+
+class DropRequests(CallFault, frozen=True, tag="calls:drop-request"):
+    imposes = partial(RpcFault, RpcFaultKind.DROP_REQUEST)
+
+
+class DropReplies(CallFault, frozen=True, tag="calls:drop-reply"):
+    imposes = partial(RpcFault, RpcFaultKind.DROP_REPLY)
+
+
+class DuplicateCalls(CallFault, frozen=True, tag="calls:duplicate"):
+    imposes = partial(RpcFault, RpcFaultKind.DUPLICATE)
+
+
+class DelayCalls(CallFault, frozen=True, tag="calls:delay"):
+    imposes = partial(RpcFault, RpcFaultKind.DELAY)
+
+    latency_ns: Nanos = STRAGGLE_MAX_NS
+
+
+class ReorderCalls(CallFault, frozen=True, tag="calls:reorder"):
+    imposes = partial(RpcFault, RpcFaultKind.REORDER)
+
+
+class FailCalls(CallFault, frozen=True, tag="calls:fail"):
+    imposes = partial(RpcFault, RpcFaultKind.FAIL)
+
+    status: int = UNAVAILABLE
+
+
+class ResetConnections(LinkFault, frozen=True, tag="connections:reset"):
     """A fault that breaks all connections of the target's nodes once.  There is nothing to undo."""
 
     target: Target
@@ -344,26 +421,19 @@ class ResetConnections(LinkFault, frozen=True, tag="reset"):
         return Evidence()
 
 
-class LossyLinks(Imposed, frozen=True, tag="lossy"):
+class LossyLinks(Impair, frozen=True, tag="lossy"):
     """A fault that loses, repeats and delays messages between the target and other nodes.
 
     ``loss``, ``duplication`` and ``straggling`` (a delay) are probabilities per message. Later
     messages can overtake a delayed one.
     """
 
+    imposes = Lossy
     nodes_min = 2
 
-    target: Target
     loss: float = 0.0
     duplication: float = 0.0
     straggling: float = 0.0
-
-    def __post_init__(self) -> None:
-        _ = self.condition  # The condition's constructor validates the values.
-
-    @property
-    def condition(self) -> Lossy:
-        return Lossy(self.loss, self.duplication, self.straggling)
 
     def describe(self) -> str:
         whom, chances = describe_target(self.target), describe_condition(self.condition)
@@ -377,12 +447,40 @@ class LossyLinks(Imposed, frozen=True, tag="lossy"):
 PartitionFault: TypeAlias = (
     Isolate | Halves | MajoritiesRing | Bridge | OneWay | Shun | Sieve | NonTransitive
 )
-NetworkFault: TypeAlias = (
-    PartitionFault | FlappingPrimary | SlowLinks | Impair | ResetConnections | LossyLinks
+AnyCallFault: TypeAlias = (
+    DropRequests | DropReplies | DuplicateCalls | DelayCalls | ReorderCalls | FailCalls
 )
+ConnectionFault: TypeAlias = (
+    ResetConnections | RefuseConnections | HalfOpenConnections | LimitConnections | CloseSlowly
+)
+NetworkFault: TypeAlias = (
+    PartitionFault
+    | FlappingPrimary
+    | SlowLinks
+    | RandomDelays
+    | Throttle
+    | LossyLinks
+    | ConnectionFault
+    | AnyCallFault
+)
+
+_DEGRADED: Final[Mapping[type, str]] = {
+    Slow: "partition:slow",
+    Flapping: "partition:flapping",
+    Throttled: "slow:throttle",
+    Lossy: "lossy",
+}
+
+
+def degraded_name(how: Condition) -> str:
+    """Return the name of a partition that imposes ``how`` instead of a cut."""
+    if isinstance(how, RpcFault):
+        return f"calls:{how.how.value}"
+    return _DEGRADED.get(type(how), f"connections:{how.__struct_config__.tag}")
 
 
 def _repeats(condition: Condition) -> bool:
+    """Return whether requests may arrive twice, which clients rule out (``ClientSession``)."""
     match condition:
         case Lossy(duplication=share):
             return share > 0

@@ -20,7 +20,7 @@ from hearsay.system_under_test.control import (
     Terminable,
     together,
 )
-from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.names import NodeId, WrongField
 
 
 class EndingFault(NodeFault, frozen=True):
@@ -46,7 +46,7 @@ class Kill(EndingFault, frozen=True, tag="kill"):
         return Evidence(effect=True)
 
 
-class Terminate(EndingFault, frozen=True, tag="terminate"):
+class Terminate(EndingFault, frozen=True, tag="kill:terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
     In the built-in cluster, a leader first tries to hand over its leadership.
@@ -85,7 +85,7 @@ class Pause(NodeFault, frozen=True, tag="pause"):
 class _CrashableKillable(Crashable, Killable, Protocol): ...
 
 
-class CrashAt(NodeFault, frozen=True, tag="crash-at"):
+class CrashAt(NodeFault, frozen=True, tag="crash"):
     """A fault that ends the target's process at a crash point; undone by starting it again.
 
     The crash comes when the node reaches ``moment`` for the ``count``-th time, counted from 1. Of
@@ -102,7 +102,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
 
     def __post_init__(self) -> None:
         if self.count < 1:
-            raise ValueError(f"count: {self.count} is too small; it must be at least 1")
+            raise WrongField("count", f"{self.count} is too small; it must be at least 1")
         if self.files:
             require_glob("files", self.files)
 

@@ -127,8 +127,8 @@ def test_nothing_is_expected_without_a_majority_in_peace_or_in_loss() -> None:
     story["n1"].append(RoleChanged(at=450, role="leader", term=2))
     for events in (
         fault("lossy", ("n0",), 150, 400),
-        fault("isolate", ("n1", "n2"), 150, 400),
-        fault("lose-disk", ("n1",), 50, 60),
+        fault("partition:isolate", ("n1", "n2"), 150, 400),
+        fault("damage:wipe", ("n1",), 50, 60),
     ):
         assert kinds(story, events) == set(), events
 
@@ -137,8 +137,8 @@ def test_nodes_may_wait_for_what_their_clocks_had_shown_before_they_went_back() 
     story = quiet()
     story["n0"].append(Stopped(at=200, reason="killed"))
     killed = fault("kill", ("n0",), 200, 400)
-    assert kinds(story, [*fault("strobe-clock", ("n1",), 50, 100), *killed]) == set()
-    assert kinds(story, [*fault("drift-clock", ("n1",), 50, 100), *killed]) == {"no leader"}
+    assert kinds(story, [*fault("clock:strobe", ("n1",), 50, 100), *killed]) == set()
+    assert kinds(story, [*fault("clock:rate", ("n1",), 50, 100), *killed]) == {"no leader"}
 
 
 def test_a_leader_in_peace_is_not_replaced() -> None:
@@ -146,11 +146,11 @@ def test_a_leader_in_peace_is_not_replaced() -> None:
     story["n0"].append(TermAdopted(at=410, term=2))
     story["n1"].append(RoleChanged(at=420, role="leader", term=2))
     story["n2"].append(TermAdopted(at=405, term=2))
-    (anomaly,) = found(story, fault("isolate", ("n2",), 200, 400))
+    (anomaly,) = found(story, fault("partition:isolate", ("n2",), 200, 400))
     assert anomaly.kind == "needless election"
     assert anomaly.explanation.endswith(": n2 had begun term 2 at 0.000 s")
     assert anomaly.nodes == ("n2",), "not the leader, which had to obey"
-    assert kinds(story, fault("isolate", ("n0",), 395, 408)) == set()
+    assert kinds(story, fault("partition:isolate", ("n0",), 395, 408)) == set()
 
 
 def test_a_leader_that_was_handed_over_is_meant_to_go() -> None:
@@ -160,7 +160,7 @@ def test_a_leader_that_was_handed_over_is_meant_to_go() -> None:
         RoleChanged(at=405, role="candidate", term=2),
         RoleChanged(at=420, role="leader", term=2),
     ]
-    assert kinds(story, fault("transfer-leadership", ("n1",), 421, 421)) == set()
+    assert kinds(story, fault("membership:transfer", ("n1",), 421, 421)) == set()
 
 
 def test_how_a_node_was_chosen_does_not_matter() -> None:
@@ -168,9 +168,9 @@ def test_how_a_node_was_chosen_does_not_matter() -> None:
     story = quiet()
     story["n0"].append(TermAdopted(at=500, term=2))
     story["n1"].append(RoleChanged(at=510, role="leader", term=2))
-    assert kinds(story, fault("transfer-leadership", ("n1",), 520, 560, note)) == set()
+    assert kinds(story, fault("membership:transfer", ("n1",), 520, 560, note)) == set()
     led_on = quiet()
-    cut = fault("isolate", ("n0",), 200, 250, f"{note}; n0 <-x-> n1")
+    cut = fault("partition:isolate", ("n0",), 200, 250, f"{note}; n0 <-x-> n1")
     assert kinds(led_on, cut) == {"leads without a majority"}
 
 
@@ -179,7 +179,7 @@ def test_node_asked_to_lead_has_to_win() -> None:
     story["n0"].append(TermAdopted(at=410, term=2))
     story["n1"].append(RoleChanged(at=405, role="candidate", term=2))
     story["n2"].append(RoleChanged(at=450, role="leader", term=3))
-    events = fault("transfer-leadership", ("n1",), 451, 451)
+    events = fault("membership:transfer", ("n1",), 451, 451)
     (anomaly,) = found(story, events)
     assert anomaly.kind == "leadership transfer failed"
     assert anomaly.nodes == ("n0",), "the leader chose whom to ask"
@@ -190,7 +190,7 @@ def test_node_asked_to_lead_has_to_win() -> None:
 
 def test_a_leader_that_is_cut_off_gives_up() -> None:
     story = quiet()
-    events = fault("isolate", ("n0",), 200, 250)
+    events = fault("partition:isolate", ("n0",), 200, 250)
     assert kinds(story, events) == {"leads without a majority"}
     story["n0"] += [
         RoleChanged(at=215, role="follower", term=1),
@@ -200,7 +200,7 @@ def test_a_leader_that_is_cut_off_gives_up() -> None:
 
 
 def test_one_whose_links_are_only_slow_may_lead_on() -> None:
-    slow = fault("isolate", ("n0",), 200, 250, "leader; 5 ± 1 ms: n0 <-x-> n1")
+    slow = fault("partition:isolate", ("n0",), 200, 250, "leader; 5 ± 1 ms: n0 <-x-> n1")
     assert kinds(quiet(), slow) == set()
 
 
@@ -230,7 +230,7 @@ def test_whoever_the_leader_does_not_hear_gets_entries_all_the_same() -> None:
     story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     for node in ("n0", "n1"):
         story[node].append(Committed(at=310, index=1, term=1, leader_term=None))
-    assert kinds(story, fault("shun", ("n2",), 200, 400)) == {"a node falls behind"}
+    assert kinds(story, fault("partition:shun", ("n2",), 200, 400)) == {"a node falls behind"}
 
 
 def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
@@ -239,9 +239,9 @@ def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
         RoleChanged(at=405, role="follower", term=1),
         RoleChanged(at=705, role="leader", term=2),
     ]
-    shunned = fault("shun", ("n2",), 380, 700)
+    shunned = fault("partition:shun", ("n2",), 380, 700)
     assert kinds(story, shunned) == {"needless election", "no leader"}
-    for kind in ("isolate", "kill", "shun"):
+    for kind in ("partition:isolate", "kill", "partition:shun"):
         began, ended = fault(kind, ("n1",), 390, 690)
         began, ended = replace(began, fault=1), replace(ended, fault=1)
         assert kinds(story, [shunned[0], began, ended, shunned[1]]) == set(), kind

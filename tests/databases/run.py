@@ -48,35 +48,37 @@ TRIALS: Final = (
         "--system etcd --workload lock --option hold-ms=4000 --faults none --time 15 --set lease=2",
         "other owners held the lock",
     ),
-    Trial("--system etcd --faults clock,skew,strobe,drift --time 25"),
-    Trial("--system etcd --faults clock,skew,strobe,drift,kill --time 25"),
-    Trial("--system etcd --faults crash,fail-sync"),
-    Trial("--system etcd --faults slow-disk,fill-disk,read-only-disk"),
-    Trial("--system etcd --faults flip-bit --time 15"),
+    Trial("--system etcd --faults clock,clock:skew,clock:strobe,clock:drift --time 25"),
+    Trial("--system etcd --faults clock,clock:skew,clock:strobe,clock:drift,kill --time 25"),
+    Trial("--system etcd --faults crash,disk:fail-sync"),
+    Trial("--system etcd --faults disk:slow,disk:full,disk:read-only"),
+    Trial("--system etcd --faults damage:flip-bit --time 15"),
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd --workload watch --faults compact,defragment,snapshot,partition"),
     Trial("--system etcd --faults membership --set snapshot_count=10 --time 40"),
     Trial("--system etcd --faults damage --time 30"),
-    Trial("--system etcd --faults transfer-storm,kill --time 40"),
-    Trial(f"{_ETCD_ON_HOSTS} --faults partition,slow,reset,latency,throttle,refuse,half-open"),
+    Trial("--system etcd --faults membership:storm,kill --time 40"),
     Trial(
-        f"{_ETCD_ON_HOSTS} --faults crowd,flapping,non-transitive,slow-partition,slow-close,lossy"
+        f"{_ETCD_ON_HOSTS} --faults partition,slow,connections:reset,slow:random,slow:throttle,connections:refuse,connections:half-open"
     ),
-    Trial(f"{_UDP},lossy,refuse,throttle --time 20"),
+    Trial(
+        f"{_ETCD_ON_HOSTS} --faults connections:limit,partition:flapping,partition:non-transitive,partition:slow,connections:slow-close,lossy"
+    ),
+    Trial(f"{_UDP},lossy,connections:refuse,slow:throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
     # After a second power loss, it would not even start.
     Trial(f"--system postgres {_POWER} --time 10 --set fsync=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
     Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
-    Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
+    Trial("--system postgres --nodes 1 --workload append --faults kill,pause,clock:skew --time 20"),
     Trial(
         "--system postgres --nodes 1 --workload set-full --condition linearizable"
-        " --faults flip-bit --time 10",
+        " --faults damage:flip-bit --time 10",
         "lost-element",
     ),
     Trial(
         "--system postgres --nodes 1 --workload append"
-        " --faults fill-disk,crash,fail-sync,read-only-disk"
+        " --faults disk:full,crash,disk:fail-sync,disk:read-only"
     ),
     Trial(
         "--system postgres --nodes 1 --workload append --faults none --time 10"
@@ -107,7 +109,7 @@ TRIALS: Final = (
     Trial(f"{_MARIADB} --workload bank", "wrong-total"),
     Trial(f"{_MARIADB} --workload wr {_READ_COMMITTED_AS_SNAPSHOTS}", "lost-update"),
     Trial(
-        "--system mariadb --nodes 1 --workload append --faults kill,pause,skew --time 20"
+        "--system mariadb --nodes 1 --workload append --faults kill,pause,clock:skew --time 20"
         " --set isolation=serializable"
     ),
     Trial("--system mongodb --faults partition,kill", server="mongodb"),
@@ -122,17 +124,19 @@ TRIALS: Final = (
     Trial("--system redis --network hosts --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --faults partition", "Stale read"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),
-    Trial("--system redis --nodes 1 --workload set-full --faults power,tear,flip-bit --time 20"),
     Trial(
-        "--system redis --nodes 1 --workload set-full --faults truncate-file --time 10",
+        "--system redis --nodes 1 --workload set-full --faults power,crash:torn,damage:flip-bit --time 20"
+    ),
+    Trial(
+        "--system redis --nodes 1 --workload set-full --faults damage:truncate --time 10",
         "lost-element",
     ),
     Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
-    Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
+    Trial("--system redis --nodes 1 --workload set-full --faults disk:full --time 10"),
     *map(Trial, dict.fromkeys(_CHALLENGES.values())),
     *(Trial(with_mistake(_CHALLENGES[name], mistake), found) for name, mistake, found in MISTAKES),
-    Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,skew"),
+    Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,clock:skew"),
     Trial(f"{_CHALLENGES['5b']} --faults kill,pause"),
 )
 

@@ -37,6 +37,6 @@ def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> 
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]
     assert len(began) == len(ended) >= 2
     # The evidence counts what was lost, and a slow link loses nothing.
-    if kind not in {"latency", "slow-partition"}:
+    if kind not in {"slow:random", "partition:slow"}:
         assert any(re.search(r"[1-9]", evidence) for evidence in ended), ended
     assert isinstance(simulated.verdict(Budget()), Valid)

@@ -26,7 +26,7 @@ from hearsay.driver.effects import (
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
-from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.histories.cluster.event import Completed, Event, FaultBegan, Invoked
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.generators.base import EachWorker, Generator, once
@@ -151,7 +151,10 @@ class Run:
         def confirm() -> tuple[Effect, ...]:
             match effect:
                 case Inject(fault=fault):
-                    return self.driver.record_injection(fault, "kill", ("n0",), "", self.now)
+                    began = FaultBegan(
+                        time=self.now, fault=fault, kind="kill", nodes=("n0",), detail=""
+                    )
+                    return self.driver.record_injection(began)
                 case Undo(fault=fault):
                     return self.driver.undone(fault, "restarted", self.now)
                 case HealCluster():

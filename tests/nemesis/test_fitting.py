@@ -35,10 +35,10 @@ N9 = Named((NodeId("n0"), NodeId("n9")))
     [
         (Kill(N9), 3, "target", "'n9' is not one of n0, n1, n2"),
         (OneWay(All(), N9), 3, "dest", "'n9' is not one of"),
-        (MajoritiesRing(), 3, "kind", "majorities-ring needs at least 4 nodes; this run has 3"),
+        (MajoritiesRing(), 3, "kind", "partition:ring needs at least 4 nodes; this run has 3"),
         (Bridge(), 2, "kind", "bridge needs at least 3 nodes"),
         (Isolate(Leader()), 1, "kind", "isolate needs at least 2 nodes"),
-        (RemoveNode(Leader()), 1, "kind", "remove-node needs at least 2 nodes"),
+        (RemoveNode(Leader()), 1, "kind", "membership:remove needs at least 2 nodes"),
     ],
     ids=str,
 )

@@ -133,7 +133,7 @@ async def test_isolating_the_leader_cuts_its_links_to_nodes_but_not_to_clients()
     assert not any(CLIENTS in (link.source, link.target) for link in system.cuts)
     assert injected == Injected(
         fault=Isolate(Leader()),
-        kind="isolate",
+        kind="partition:isolate",
         nodes=(NodeId("n1"),),
         detail="leader; n0 <-x-> n1, n1 <-x-> n2",
         links=system.cuts,
@@ -282,7 +282,7 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
     how = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
     injected = await inject(Isolate(Leader(), how=how), system, rng())
     cut_off = partition.isolate(system.nodes, [NodeId("n1")])
-    assert injected.kind == "drop-request"
+    assert injected.kind == "calls:drop-request"
     assert dict(system.imposed) == dict.fromkeys(cut_off, how)
     lost = "HeartbeatRPC calls never arrive"
     assert injected.detail == f"leader; {lost}: n0 <-x-> n1, n1 <-x-> n2"

@@ -55,7 +55,7 @@ def test_any_plan_is_lawful_and_ends_in_time(
     assert not any(
         isinstance(s.fault, ON_NODES) and isinstance(s.fault.target, All)
         for s in schedule.steps
-        if "outage" not in kinds
+        if "kill:all" not in kinds
     )
 
 
@@ -77,10 +77,17 @@ def test_a_long_run_meets_every_variant_of_a_kind() -> None:
         schedule = plan(random.Random(0), ["partition"], node_names(count), Nanos(200 * SECOND))
         return {kind_of(step.fault) for step in schedule.steps} - {"heal-all"}
 
-    three = {"isolate", "halves", "bridge", "one-way", "shun", "sieve"}
-    assert kinds(5) == {*three, "majorities-ring"}
+    three = {
+        "partition:isolate",
+        "partition:halves",
+        "partition:bridge",
+        "partition:one-way",
+        "partition:shun",
+        "partition:sieve",
+    }
+    assert kinds(5) == {*three, "partition:ring"}
     assert kinds(3) == three
-    assert kinds(2) == {"isolate", "one-way"}
+    assert kinds(2) == {"partition:isolate", "partition:one-way"}
     assert MajoritiesRing not in {
         type(step.fault)
         for step in plan(random.Random(0), ["partition"], THREE, Nanos(500 * SECOND)).steps
@@ -107,12 +114,15 @@ def test_every_kind_has_a_line_of_its_own_and_different_variants(kind: str) -> N
 
 
 def test_a_single_fault_may_be_asked_for_by_its_name() -> None:
-    schedule = plan(random.Random(0), ["flip-bit", "isolate"], THREE, HALF_MINUTE)
-    assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {"flip-bit", "isolate"}
+    schedule = plan(random.Random(0), ["damage:flip-bit", "partition:isolate"], THREE, HALF_MINUTE)
+    assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {
+        "damage:flip-bit",
+        "partition:isolate",
+    }
 
 
 def test_a_series_goes_on_for_its_window_and_hits_each_node_in_its_turn() -> None:
-    schedule = plan(random.Random(0), ["rolling"], node_names(5), HALF_MINUTE)
+    schedule = plan(random.Random(0), ["kill:rolling"], node_names(5), HALF_MINUTE)
     rounds = [step for step in schedule.steps[:-1] if isinstance(step.fault, Terminate)]
     assert [step.fault for step in rounds][:5] == [Terminate(Named((n,))) for n in node_names(5)]
     for step, following in pairwise(schedule.steps):

@@ -137,7 +137,7 @@ def test_a_broken_law_names_step_and_field(steps: tuple[Timed, ...], problem: st
         ('"at_ns": 10', '"at_ns": "x"', "step 1: at_ns: Expected `int`, got `str`"),
         ('"at_ns": 20', '"at_ns": 19', "step 2: at_ns: 19 is before 20"),
         ('"at_ns": 10,', "", "step 1: at_ns: is missing"),
-        ('"isolate"', '"explode"', "step 0: fault.kind: Invalid value 'explode'"),
+        ('"partition:isolate"', '"explode"', "step 0: fault.kind: Invalid value 'explode'"),
         ('"leader"', '"boss"', "step 0: fault.target.role: Invalid value 'boss'"),
         ('"latency_ns": 5', '"latency_ns": 0', "step 1: fault: latency_ns: 0 is not positive"),
         ('"jitter_ns": 0', '"jitter_ns": 6', "step 1: fault: jitter_ns: 6 is not in 0..5"),

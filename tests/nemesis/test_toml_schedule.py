@@ -18,7 +18,7 @@ heal_at = "20 s"
 [[fault]]
 at = "3 s"
 lasts = "4 s"
-kind = "isolate"
+kind = "partition:isolate"
 target = "leader"
 
 [[fault]]
@@ -37,7 +37,7 @@ jitter = "500 us"
 
 [[fault]]
 at = "8 s"
-kind = "transfer-leadership"
+kind = "membership:transfer"
 target = "follower"
 every = "250 ms"
 times = 3
@@ -45,7 +45,7 @@ times = 3
 [[fault]]
 at = 12
 lasts = 2
-kind = "one-way"
+kind = "partition:one-way"
 source = "leader"
 dest = "all"
 """
@@ -80,13 +80,21 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ('"isolate"', '"explode"', "7: kind: Invalid value 'explode'; choose one of isolate, "),
+        (
+            '"partition:isolate"',
+            '"explode"',
+            "7: kind: Invalid value 'explode'; choose one of isolate, ",
+        ),
         ('kind = "kill"\n', "", "10: kind: is missing"),
         ('"leader"', '"boss"', "8: target: 'boss' is not one of leader, follower"),
         ('["n0", "n2"]', '["n0", "n0"]', "14: target: nodes: ('n0', 'n0') must name"),
         ('["n0", "n2"]', '["n99"]', "14: target: 'n99' is not one of n0, n1, n2"),
         ('source = "leader"', 'source = ["n5"]', "35: source: 'n5' is not one of"),
-        ('"isolate"\ntarget = "leader"', '"majorities-ring"', "7: kind: majorities-ring needs"),
+        (
+            '"partition:isolate"\ntarget = "leader"',
+            '"partition:ring"',
+            "7: kind: partition:ring needs",
+        ),
         ('["n0", "n2"]', "[]", "14: target: nodes: () must name at least one"),
         ("at = 4.5", "at = true", "11: at: True is not a time"),
         ("at = 4.5\n", "", "10: at: is missing"),

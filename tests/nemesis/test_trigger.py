@@ -106,7 +106,9 @@ def test_drawn_faults_wait_for_visible_events_and_never_overlap(
     assert drawn == events
 
 
-@pytest.mark.parametrize("kinds", [("rolling",), ("slow-close",), ("rolling", "power")])
+@pytest.mark.parametrize(
+    "kinds", [("kill:rolling",), ("connections:slow-close",), ("kill:rolling", "power")]
+)
 def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
     kinds: tuple[str, ...],
 ) -> None:
@@ -118,7 +120,7 @@ def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
         assert made.steps[-1].at_ns <= until
         steps = [step for step in made.steps[:-1] if not isinstance(step.fault, LosePower)]
         waits |= {step.when is not None for step in steps if isinstance(step.fault, Kill)}
-        if "rolling" in kinds:
+        if "kill:rolling" in kinds:
             hit = [getattr(step.fault, "target", None) for step in steps]
             assert hit[: len(NODES)] == [Named((node,)) for node in NODES]
             assert hit[-1] == Named(NODES[-1:])
@@ -126,7 +128,7 @@ def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
         else:
             kills = [(a, b) for a, b in pairwise(steps) if isinstance(b.fault, Kill)]
             leads = {(kind_of(a.fault), begins(b) - begins(a)) for a, b in kills}
-            assert leads == {("slow-close", 600 * MS)}
+            assert leads == {("connections:slow-close", 600 * MS)}
     assert waits == {False, True}
 
 

@@ -116,7 +116,7 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
         allowed |= {f"{SHARED}.names", f"{HISTORIES}.cluster.trace"}
     else:
         allowed |= {"hearsay.mistakes"}  # Whoever calls a user's code must be able to blame it.
-        allowed |= {"hearsay.durations"}
+        allowed |= {"hearsay.durations", "hearsay.old_names"}
     allowed |= SHELL_LIBRARY.get(module, set())
     if any(_under(module, p) for p in IMPURE) or not any(_under(module, p) for p in PURE):
         allowed |= sys.stdlib_module_names

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from hearsay.checker.base import Model, ValueModel
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, function_of
-from hearsay.histories.cluster.fault_effects import Effect, kinds_that
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, answer_of
 from hearsay.histories.values import identity
@@ -61,8 +61,8 @@ class Misses:
     def __init__(
         self, history: History, parts: Iterable[tuple[str, History]], model: Model[Any]
     ) -> None:
-        ending = kinds_that(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS)
-        self._crashes = [fault for fault in history.suffered if fault.kind in ending]
+        ending = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+        self._crashes = [fault for fault in history.suffered if effects_of(fault.kind) & ending]
         misses_in = partial(_outdated, model=model) if isinstance(model, CasRegister) else _missing
         self._misses: list[Miss] = []
         for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):

@@ -6,28 +6,36 @@ import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
+from typing import Any, Final
 
 from hearsay.cli.terminal import print_columns, print_text
 from hearsay.driver.planning import node_names
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of
+from hearsay.nemesis.kinds import (
+    SAMPLE_NODES,
+    faults_of,
+    is_usual,
+    variants_of,
+    why_unknown,
+    without_variant,
+)
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, read_options
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.systems.file import load_catalogue, prepare, with_defaults
 
+_USUAL: Final = "A kind alone chooses among the variants with a star."
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Kind:
-    """What a kind of fault does to one system on this machine; ``--json`` prints these fields.
+    """What a kind or variant does to one system on this machine; ``--json`` prints these fields.
 
     Attributes:
-        faults: The variants from which a run picks.
+        faults: The faults from which a run picks.
         why_not: Why it does not work, or which of its faults are missing and why; else "".
     """
 
@@ -57,18 +65,19 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
     kinds = _kinds(catalogue, nodes)
     if name is not None:
         if name not in kinds:
-            raise BadInput(not_one_of(name, catalogue.suffered(nodes)))
+            raise BadInput(why_unknown(name, catalogue.suffered(nodes)))
         if not kinds[name].works:
             raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
         print(json.dumps(found, indent=2))
     elif name is not None:
-        _describe(kinds[name])
+        _describe(kinds[name], [kinds[variant] for variant in variants_of(name)])
     elif is_for_a_run:
-        _list(tuple(kinds.values()))
+        _list([kinds[kind] for kind in catalogue.distinct()])
     else:
-        print_columns([(each.kind, each.summary) for each in kinds.values()])
+        print_columns([(kind, _overview(kinds[kind])) for kind in kinds if ":" not in kind])
+        print_text(f"\nName a variant as in kill:loop. {_USUAL}")
     return ExitCode.VALID
 
 
@@ -84,9 +93,9 @@ def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
             kind=kind,
             summary=known.summary,
             works=True,
-            in_all=kind in routine,
+            in_all=(without_variant(kind) if is_usual(kind) else kind) in routine,
             means=tuple(dict.fromkeys(map(catalogue.means, faults_of(suffered[kind])))),
-            faults=tuple(variant.describe() for variant in suffered[kind]),
+            faults=tuple(form.describe() for form in suffered[kind]),
             why_not="; ".join(f"without {some}" for some in catalogue.missing(kind, nodes)),
         )
     return kinds
@@ -114,12 +123,24 @@ def _list(kinds: Sequence[_Kind]) -> None:
     print_text("\n\n".join(parts))
 
 
-def _describe(kind: _Kind) -> None:
+def _overview(kind: _Kind) -> str:
+    variants = ", ".join(_starred(name).partition(":")[2] for name in variants_of(kind.kind))
+    return f"{kind.summary} ({variants})" if variants else kind.summary
+
+
+def _starred(variant: str) -> str:
+    return variant + "*" * is_usual(variant)
+
+
+def _describe(kind: _Kind, variants: Sequence[_Kind]) -> None:
     print_text(f"{kind.kind}: {kind.summary}.")
     print_text("; ".join(filter(None, (_how(kind), kind.why_not))) + ".")
-    print_text(f"\nA run with --faults {kind.kind} picks from these variants:\n")
-    for variant in kind.faults:
-        print_text(f"  {variant}")
+    print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
+    for fault in kind.faults:
+        print_text(f"  {fault}")
+    if variants:
+        print_text(f"\n{_USUAL}\n")
+        print_columns([(_starred(each.kind), each.summary) for each in variants])
 
 
 def _how(kind: _Kind) -> str:

@@ -23,7 +23,7 @@ from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.histories.spelling import not_one_of
 from hearsay.limits import not_a_bug, require_known
-from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS, why_unknown
 from hearsay.report.text import COLOURS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.pruning import GIB, LARGE, MIB, prune
@@ -165,7 +165,7 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
     if workload and workload not in known and not index.count(RunFilter(workload=workload)):
         raise BadInput(f"--workload: {not_one_of(workload, known)}")
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
-        raise BadInput(f"--fault: {not_one_of(fault, FAULT_KINDS)}")
+        raise BadInput(f"--fault: {why_unknown(fault, FAULT_KINDS)}")
     if (
         bug
         and bug not in {*(bugs := bugs_of(BUILT_IN)), "none", "any"}

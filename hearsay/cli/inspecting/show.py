@@ -21,7 +21,6 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import list_names
 from hearsay.judging.shortfalls import shortfalls
-from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,
@@ -124,7 +123,7 @@ def _fault_table(windows: Sequence[FaultWindow]) -> Table:
             f"{fault.ended / 1e9:.1f}",
             fault.kind,
             list_names(fault.nodes),
-            abridge_cuts(fault.detail),
+            fault.detail,
             fault.evidence,
         )
     return faults

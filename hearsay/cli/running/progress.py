@@ -27,7 +27,6 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.quantities import list_names
-from hearsay.nemesis.partition import abridge_cuts
 from hearsay.runs.options import RunOptions
 
 SHOWN_PER_SECOND: Final = 4
@@ -90,9 +89,7 @@ class StatusLine:
                 self._faults[fault] = f"{kind} {list_names(nodes)}"
                 self._say(
                     event.time,
-                    f"{self._faults[fault]} ({abridge_cuts(detail)})"
-                    if detail
-                    else self._faults[fault],
+                    f"{self._faults[fault]} ({detail})" if detail else self._faults[fault],
                 )
             case FaultEnded(fault=fault, evidence=evidence):
                 ended = f"{self._faults.pop(fault, 'fault')} ended"

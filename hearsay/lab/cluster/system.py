@@ -20,6 +20,7 @@ from hearsay.lab.cluster.control import Control
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
+from hearsay.lab.own_faults import GOSSIP_CUT, PULL_CUT
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.system_table import BUILT_IN, SYSTEMS
@@ -64,6 +65,8 @@ class GossipRaft(System):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
     messages = ExchangeCalls()
+    gossip_cut = GOSSIP_CUT
+    pull_cut = PULL_CUT
     smart_clients = True
     never_blocks = True
     tolerates_damage = True
@@ -85,8 +88,9 @@ class GossipRaft(System):
         self._policy = policy_of(clients_of(options))
         self._damage_rng = options.stream("damage")
         self._connections: Connections | None = None
-        # The fault "crowd" needs many connections to refuse.
-        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
+        # The fault "connections:limit" needs many connections to refuse.
+        is_limited = "connections:limit" in options.faults
+        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
         self._redirects = Redirects() if self._shares else None
         self._closing = AsyncExitStack()
         self._hurt: set[str] = set()

@@ -162,7 +162,7 @@ class Surroundings:
             f"{node} kept reporting its writes as durable during {fault.kind}"
             f" ({seconds(fault.began)} to {seconds(fault.ended)})"
             for fault in hits(self._faults, Effect.HINDERS_DISK, node, since, at)
-            if fault.kind in {"read-only-disk", "fail-sync"}
+            if fault.kind in {"disk:read-only", "disk:fail-sync"}
             and self._run.events(node, Persisted, fault.began, min(fault.ended, at) - 1)
         ][:1]
         ends = hits(self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at)

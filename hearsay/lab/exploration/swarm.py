@@ -26,10 +26,11 @@ from hearsay.lab.exploration.guided_swarm import (
     favour_needs,
     narrow,
 )
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.membership import MembershipFault
-from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of, variants_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
@@ -57,10 +58,16 @@ BRISK_BELOW_MS: Final = 300
 
 Such runs pack more elections into each virtual second, so each second costs more to simulate.
 """
-_KINDS: Final = STOCK.routine()
-_UNSAFE_FOR_LEASES: Final = frozenset(
-    kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
+FAULT_GROUPS: Final = (
+    *("partition", "kill", "pause", "slow", "connections", "membership", "lossy", "clock"),
+    *("clock:drift", "power", "crash", "disk,damage", "kill:terminate", "kill:restart"),
+    *("kill:loop", "kill:rolling", "kill:all", "clock:skew", "clock:strobe", "crash:torn"),
+    *("membership:replace", "connections:slow-close", "membership:storm", "slow:random"),
+    *("slow:throttle", "connections:refuse", "connections:half-open", "connections:limit"),
+    *("partition:flapping", "partition:non-transitive", "partition:slow", "gossip-cut", "pull-cut"),
+    *variants_of("calls"),
 )
+"""The faults that a seed switches on or off together.  Any change here gives seeds other runs."""
 CALLS_WANTED: Final = 75
 """A run is lengthened until its fault-free time suffices for this many calls.
 
@@ -132,12 +139,12 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
         drawn_options | draft.options.workload_options | fixed.get("workload_options", {})
     )
     options = structs.replace(options, workload_options=options_chosen)
-    options = apply_schedule(options, STOCK)
+    options = apply_schedule(options, SIMULATED)
     if "faults" not in fixed:
         options = _safe_for_leases(options)
     plan = Plan(
         options=options,
-        schedule=plan_faults(options, STOCK, pace=draft.pace, leader_first=False),
+        schedule=plan_faults(options, SIMULATED, pace=draft.pace, leader_first=False),
         world=_roomy(options, _world(options, draft)),
     )
     is_free = not needs and fixed.keys().isdisjoint({"time_s", "schedule"})
@@ -172,7 +179,12 @@ def _safe_for_leases(options: RunOptions) -> RunOptions:
     """Remove the kinds of faults that can break leases, if the run uses lease reads."""
     if options.reads != Consistency.LEASE.value:
         return options
-    kept = tuple(kind for kind in options.faults if kind not in _UNSAFE_FOR_LEASES)
+    kept = tuple(
+        kind
+        for kind in options.faults
+        if kind not in SIMULATED.kinds
+        or not any(map(breaks_leases, faults_of(SIMULATED.forms(kind, SAMPLE_NODES))))
+    )
     return structs.replace(options, faults=kept)
 
 
@@ -191,8 +203,8 @@ def _options(rng: random.Random, workload: Workload) -> dict[str, Setting]:
 
 def _faults(rng: random.Random) -> tuple[str, ...]:
     """Draw the kinds of faults: sometimes none, mostly a few, sometimes all."""
-    chosen = rng.sample(_KINDS, rng.choice((0, 1, 2, 3, 4, 6, len(_KINDS))))
-    return tuple(sorted(chosen, key=_KINDS.index))
+    chosen = rng.sample(FAULT_GROUPS, rng.choice((0, 1, 2, 3, 4, 6, len(FAULT_GROUPS))))
+    return tuple(kind for group in FAULT_GROUPS if group in chosen for kind in group.split(","))
 
 
 def _pace(rng: random.Random, node: Settings) -> Pace:

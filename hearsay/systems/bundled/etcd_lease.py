@@ -1,7 +1,7 @@
 """etcd's leases, each of which must end when its time is over, and not before.
 
 Clients take leases that nobody renews, and list those that are alive.  To see leases outlast their
-time in etcd 3.4, run with --faults wall-clock.
+time in etcd 3.4, run with --faults clock:skew.
 """
 
 from collections.abc import Iterator
@@ -105,7 +105,7 @@ class EtcdLease(etcd.Etcd):
     cluster_sizes = (1, 3)
 
     def tolerates(self, kind: str) -> bool:
-        return kind != "clock"  # No lease survives a monotonic clock that runs at another rate.
+        return kind != "clock:rate"  # No lease survives a monotonic clock at another rate.
 
     def connect(self, node: Node) -> Client:
         return Client(node)

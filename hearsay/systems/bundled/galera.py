@@ -4,7 +4,7 @@
 
 Its makers promise at least snapshot isolation, no lag between nodes, and no lost transactions.
 With sync_wait=0, which is MariaDB's default, reads are stale even without faults.  With flush=0,
-which they have recommended, --faults outage loses acknowledged commits.
+which they have recommended, --faults kill:all loses acknowledged commits.
 """
 
 import re

@@ -185,7 +185,7 @@ class Maelstrom(System):
         )
 
     def tolerates(self, kind: str) -> bool:
-        return kind in ("partition", "flapping", "slow", "latency")  # Nodes store nothing.
+        return kind.startswith(("partition", "slow"))  # Nodes store nothing.
 
     def for_run(self, options: Any) -> System:
         for name, value in self.default_options.get(options.workload, {}).items():

@@ -25,7 +25,7 @@ STEADY_S: Final = 1.0
 It may open its port first, and notice the damage and exit only afterwards.
 """
 OLDER_S: Final = 1.0
-"""The age, in seconds, of the copies that ``restore-file`` puts back."""
+"""The age, in seconds, of the copies that ``damage:restore`` puts back."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 

@@ -228,7 +228,8 @@ class System(abc.ABC):
     def tolerates(self, kind: str) -> bool:
         """Return whether the promise holds under ``--faults KIND``; campaigns draw only such kinds.
 
-        A system that never syncs returns ``kind != "power"``.  It must be a plain ``def``.
+        A system that never syncs returns ``kind != "power"``.  A fault is drawn only if this holds
+        for its kind ("clock") and for its variant ("clock:rate").  It must be a plain ``def``.
         """
         del kind
         return True
@@ -471,7 +472,7 @@ class System(abc.ABC):
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> object:
         """Make ``node`` the leader of ``nodes``.
 
-        Override this to get ``--faults transfer-storm``, and transfers in ``--faults membership``.
+        Override this to get ``--faults membership:storm``, and transfers in ``--faults membership``.
         Errors mean what they mean in a method with ``@fault``.
         """
         raise NotImplementedError

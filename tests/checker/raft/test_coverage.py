@@ -94,7 +94,7 @@ def test_the_end_of_one_fault_leaves_the_others() -> None:
     def began(at: int, kind: str, *nodes: str) -> FaultBegan:
         return FaultBegan(time=Nanos(at), fault=at, kind=kind, nodes=nodes, detail="")
 
-    skewed, paused = began(5, "skew-clock", "n1", "n2"), began(6, "pause", "n1")
+    skewed, paused = began(5, "clock:skew", "n1", "n2"), began(6, "pause", "n1")
     healed = FaultEnded(time=Nanos(7), fault=5, evidence="")
     only_paused = visited_states(three(*LEADS), [paused])
     assert not only_paused <= visited_states(three(*LEADS), [skewed, paused])

@@ -175,7 +175,7 @@ def project(
 
 @pytest.mark.parametrize("seed", deep_after(1, range(4)))
 def test_no_projection_of_a_correct_run_is_invalid(seed: int) -> None:
-    faults = ("partition", "crash", "membership", "terminate")
+    faults = ("partition", "crash", "membership", "kill:terminate")
     traces = Campaign(nodes=3, faults=faults, node=COMPACTING if seed % 2 else {}).run(seed).traces
     rng = random.Random(seed)
     verdicts = [check_invariants([partial(record_steps, project(traces, rng))]) for _ in range(10)]

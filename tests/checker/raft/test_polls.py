@@ -188,7 +188,7 @@ BROKEN = {
         {Invariant.TERMS},
     ),
     "another node's wiped disk is no excuse": (
-        led(5).restart("n1", "lose-disk").restart("n0").show("n0", "leader", 1).rest("n0"),
+        led(5).restart("n1", "damage:wipe").restart("n0").show("n0", "leader", 1).rest("n0"),
         {Invariant.TERMS},
     ),
     "different states": (
@@ -341,7 +341,7 @@ LAWFUL = {
     "a slow replay": led(5, commit=90)
     .restart("n0")
     .show("n0", "follower", 2, commit=40, times=LONG),
-    "a wiped disk": led(5).restart("n0", "lose-disk").show("n0", "follower", 1, times=LONG),
+    "a wiped disk": led(5).restart("n0", "damage:wipe").show("n0", "follower", 1, times=LONG),
     "a user's fault": led(5).restart("n0", "restore").show("n0", "follower", 1, times=LONG),
     "a state in passing": Polls()
     .show("n0", applied=7, digest="a")
@@ -457,7 +457,7 @@ def test_the_time_that_every_answer_takes_counts_towards_rest() -> None:
 def test_no_node_rests_while_a_fault_is_active() -> None:
     polls = Polls().apply("n0", "a", LONG).apply("n1", "b", LONG)
     assert polls.broken()
-    polls.events.append(FaultBegan(time=Nanos(0), fault=0, kind="slow-disk", nodes=(), detail=""))
+    polls.events.append(FaultBegan(time=Nanos(0), fault=0, kind="disk:slow", nodes=(), detail=""))
     assert not polls.broken()
 
 

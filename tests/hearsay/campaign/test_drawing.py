@@ -78,7 +78,7 @@ def kinds(tasks: Iterable[Task]) -> set[str]:
 def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
     tasks = drawn(system_in(tmp_path), 50)
     first = tasks[:12]
-    assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "outage", "tidy"}
+    assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "kill:all", "tidy"}
     assert () in values(first, "faults")
     assert values(first, "workload") == {"register", "append", "set-full"}
     assert values(first, "at_events") == {None, True}
@@ -89,7 +89,7 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
     assert any("batch_size" not in task.given.get("settings", {}) for task in first)
     assert any("weak" in task.given.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
-    assert kinds(tasks).isdisjoint({"damage", "tear", "lossy", "membership"})
+    assert kinds(tasks).isdisjoint({"damage", "crash:torn", "lossy", "membership"})
     for task in tasks:
         check_task(task)
 
@@ -190,8 +190,8 @@ def test_a_few_disturbed_runs_leave_a_campaign_valid(
 
 def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
     results = {
-        0: replace(failing(0, "isolate"), effective=("isolate",)),
-        1: replace(ran(1, DISTURBED), effective=("lose-power",)),
+        0: replace(failing(0, "partition:isolate"), effective=("partition:isolate",)),
+        1: replace(ran(1, DISTURBED), effective=("power",)),
     }
     summary = conducted(tmp_path, lambda number: results.get(number, ran(number)))
     (coverage,) = summary.coverage

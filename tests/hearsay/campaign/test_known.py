@@ -134,12 +134,12 @@ def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: st
     [
         ("kill", ("kill", "pause"), "pause", False),
         ("power", ("power", "kill"), "kill", False),
-        ("power", ("outage",), "lose-power", True),
-        ("lose-power", ("power",), "lose-power", True),
-        ("partition", (), "bridge", True),
-        ("outage", ("outage", "partition"), "kill", True),
-        ("outage", ("kill",), "kill", False),
-        ("outage", ("outage", "kill"), "kill", False),
+        ("power", ("kill:all",), "power", True),
+        ("power", ("power",), "power", True),
+        ("partition", (), "partition:bridge", True),
+        ("kill:all", ("kill:all", "partition"), "kill", True),
+        ("kill:all", ("kill",), "kill", False),
+        ("kill:all", ("kill:all", "kill"), "kill", False),
     ],
 )
 def test_a_fault_counts_only_if_it_was_injected(
@@ -155,7 +155,7 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
     (tmp_path / "own.py").write_text(f"{store}\nfrom hearsay import fault\n{own}")
     matrix = 'world = "live"\nsystem = "own.py"\ndraw = true\nseeds = "1"\nfaults = "kill"'
     (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
-    entries = ('faults = ["evict-all", "lose-power"]', 'system = "other.py"\nworkload = "its-own"')
+    entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
     (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))
     assert len(known_of(read_spec(tmp_path / "night.toml")[0])) == 2
 
@@ -163,9 +163,12 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
 def test_pasted_entries_cover_their_runs_and_no_more(tmp_path: Path) -> None:
     (file := tmp_path / "known.toml").write_text("# Nothing yet.\n")
     assert read_known(file, []) == ()
-    runs = [('a: "b"', task(0), faults) for faults in (("kill", "pause"), ("kill",), ("reset",))]
+    runs = [
+        ('a: "b"', task(0), faults)
+        for faults in (("kill", "pause"), ("kill",), ("connections:reset",))
+    ]
     file.write_text("\n".join(entries_for(runs)).replace('reason = ""', 'reason = "x"'))
     assert read_known(file, ["store.py"]) == tuple(
         KnownFailure(signature='a: "b"', reason="x", workload="register", faults=(kind,))
-        for kind in ("kill", "reset")
+        for kind in ("kill", "connections:reset")
     )

@@ -22,7 +22,7 @@ from tests.hearsay.runs.test_index import INVALID
 from tests.processes import ROOT
 
 NOTHING = Inconclusive(Cause.NOTHING_TO_CHECK, "")
-FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash-at"\ntarget = "leader"\ncount = {}\n'
+FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash"\ntarget = "leader"\ncount = {}\n'
 CAMPAIGN = """
 canary = "none"
 unharmed_percent = {}

@@ -155,7 +155,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         ('[[matrix]]\nworld = "live"', "1: matrix[1].seeds: is missing"),
         (
-            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["replace"]\nsystem = "{STORE}"'
+            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["membership:replace"]\nsystem = "{STORE}"'
             "\nnodes = 3",
             "4: matrix[1].faults: replace: ",
         ),

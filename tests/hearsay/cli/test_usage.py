@@ -120,7 +120,7 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(KINDS)
     as_json = json.loads(hearsay_here("faults", "--json").stdout)
     assert [fault["kind"] for fault in as_json] == list(KINDS)
-    assert [fault["kind"] for fault in as_json if not fault["faults"]] == ["wall-clock"]
+    assert [fault["kind"] for fault in as_json if not fault["faults"]] == ["clock:skew"]
 
 
 def test_a_workload_is_described_under_another_tools_name_with_that_tools_defaults() -> None:

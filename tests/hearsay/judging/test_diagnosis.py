@@ -179,14 +179,14 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
     ("kind", "node", "detail", "held", "why"),
     [
         (
-            "isolate",
+            "partition:isolate",
             "n0",
             "n0 <-x-> n1, n0 <-x-> n2",
             (15, 40),
             "while the link between n0 and n1 was cut",
         ),
-        ("isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
-        ("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
+        ("partition:isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
+        ("partition:isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
         ("kill", "n1", "leader", (15, 40), "while n1 was not running"),
         ("kill", "n2", "leader", (15, 40), ""),
         ("slow", "n1", "leader", (15, 40), ""),
@@ -237,7 +237,12 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
         "1 at n1: read x -> 1 [40, 50]\n2 at n2: read x -> 1 [60, 70]"
     )
     fault = FaultWindow(
-        kind="isolate", nodes=("n0",), detail=cuts, began=Nanos(15), ended=Nanos(38), evidence=""
+        kind="partition:isolate",
+        nodes=("n0",),
+        detail=cuts,
+        began=Nanos(15),
+        ended=Nanos(38),
+        evidence="",
     )
     history = replace(history, faults=(fault,))
     said = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).said

@@ -179,10 +179,10 @@ def test_another_signature_is_no_failure(
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [
-        ("cluster_sizes = (2,)", LosePower(All()), {"lose-power", "kill"}, {1, 2, 3}),
-        ("tolerates = lambda _, kind: kind != 'kill'", LosePower(All()), {"lose-power"}, {1, 3}),
-        ("default_nodes = 3", FlipBit(AnyNode()), {"flip-bit", "kill"}, {3}),
-        ("default_nodes = 3", LosePower(All()), {"lose-power", "kill"}, {3}),
+        ("cluster_sizes = (2,)", LosePower(All()), {"power", "kill"}, {1, 2, 3}),
+        ("tolerates = lambda _, kind: kind != 'kill'", LosePower(All()), {"power"}, {1, 3}),
+        ("default_nodes = 3", FlipBit(AnyNode()), {"damage:flip-bit", "kill"}, {3}),
+        ("default_nodes = 3", LosePower(All()), {"power", "kill"}, {3}),
     ],
 )
 def test_trials_have_only_faults_and_sizes_that_the_system_declares(

@@ -116,7 +116,7 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
 @pytest.mark.deep
 def test_ctrl_c_heals_stops_and_still_judges_what_was_recorded(tmp_path: Path) -> None:
     with started(tmp_path, *ENDLESS, "--faults", "partition") as campaign:
-        seen = list(lines_until(campaign, "isolate"))
+        seen = list(lines_until(campaign, "partition:isolate"))
         campaign.send_signal(signal.SIGINT)
         assert campaign.stdout is not None
         seen += list(campaign.stdout)

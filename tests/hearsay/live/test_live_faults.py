@@ -154,9 +154,9 @@ ENDING = (
     (FailSync(Follower()), "Input/output error"),
 )
 FOUND = {
-    "tear-log": "cut an unfinished record off",
-    "flip-bit": "fetching the data",
-    "lose-disk": "fetching the data",
+    "crash:torn": "cut an unfinished record off",
+    "damage:flip-bit": "fetching the data",
+    "damage:wipe": "fetching the data",
 }
 
 

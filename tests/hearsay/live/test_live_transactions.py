@@ -33,7 +33,7 @@ what = {condition = "half-open"}
 [[fault]]
 at = 3
 lasts = 1
-kind = "isolate"
+kind = "partition:isolate"
 target = "leader"
 
 [[fault]]
@@ -58,8 +58,8 @@ def test_transactions_are_strict_serializable_whatever_happens_to_the_leader(
     assert history_of(journal).observations() > 50
     kinds = {e.fault: e.kind for e in journal.events if isinstance(e, FaultBegan)}
     did = {kinds[e.fault]: e.evidence for e in journal.events if isinstance(e, FaultEnded)}
-    assert set(did) == {"isolate", "kill", "drop-reply", "half-open"}
-    assert "replies on" in did["drop-reply"]
-    assert did["half-open"].startswith(("closed one side of", "dropped"))
+    assert set(did) == {"partition:isolate", "kill", "calls:drop-reply", "connections:half-open"}
+    assert "replies on" in did["calls:drop-reply"]
+    assert did["connections:half-open"].startswith(("closed one side of", "dropped"))
     judged = hearsay_here("check", run.journal, "--workload", "append", "--json")
     assert json.loads(judged.stdout)["verdict"] == "valid"

@@ -24,9 +24,9 @@ def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True
 
 EVENTS = (
     *fault(0, "kill", 10, 20),
-    *fault(1, "crash-at", 22, 26, effect=False),
-    *fault(2, "crash-at", 30, 50),
-    *fault(3, "isolate", 55, 60),
+    *fault(1, "crash", 22, 26, effect=False),
+    *fault(2, "crash", 30, 50),
+    *fault(3, "partition:isolate", 55, 60),
     NodeDied(time=Nanos(70), node="n0", status="exit status 3", last_lines=()),
 )
 
@@ -57,14 +57,14 @@ def outages(cluster: ClusterLife) -> list[object]:
 
 
 def test_the_journal_alone_tells_when_a_node_was_down() -> None:
-    down = [[10, 20, "kill"], [30, 50, "crash-at"], [70, 100, "exit status 3"]]
+    down = [[10, 20, "kill"], [30, 50, "crash"], [70, 100, "exit status 3"]]
     assert outages(life(())) == [down, []]
 
 
 def test_observations_tell_when_a_crash_really_came() -> None:
     seen: list[Observation] = [Up(Nanos(at), "n0") for at in (1, 18, 48)]
     seen += [Down(Nanos(at), "n0") for at in (9, 41, 71)]
-    down = [[9, 18, "kill"], [41, 48, "crash-at"], [71, 100, "exit status 3"]]
+    down = [[9, 18, "kill"], [41, 48, "crash"], [71, 100, "exit status 3"]]
     assert outages(life(sorted(seen, key=lambda each: each.time))) == [down, []]
 
 

@@ -203,8 +203,8 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
         )
 
     faults = [
-        fault("lose-disk", "deleted all data on the disk"),
-        fault("one-way", "leader; n1 -x-> n0, n2 -x-> n0"),
+        fault("damage:wipe", "deleted all data on the disk"),
+        fault("partition:one-way", "leader; n1 -x-> n0, n2 -x-> n0"),
         fault("slow", "slower by 300 ms: n0 <-x-> n1"),
         fault("kill", ""),
         fault("somebody's own", ""),
@@ -222,8 +222,12 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
 @pytest.mark.parametrize(
     ("kind", "detail", "degrades"),
     [
-        ("isolate", "leader; n0 <-x-> n1", ""),
-        ("isolate", "leader; slower by 3 ± 0 ms: n0 <-x-> n1, n0 <-x-> n2", "slower by 3 ± 0 ms"),
+        ("partition:isolate", "leader; n0 <-x-> n1", ""),
+        (
+            "partition:isolate",
+            "leader; slower by 3 ± 0 ms: n0 <-x-> n1, n0 <-x-> n2",
+            "slower by 3 ± 0 ms",
+        ),
         ("lossy", "messages lost (5%)", "lossy"),
         ("kill", "leader", ""),
     ],

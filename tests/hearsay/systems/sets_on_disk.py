@@ -1,7 +1,7 @@
 """A server that keeps sets in a log file; options switch its checksums and syncs on or off.
 
     hearsay run --system tests/hearsay/systems/sets_on_disk.py --workload set-full --nodes 1 \\
-        --set checksums=no --faults flip-bit
+        --set checksums=no --faults damage:flip-bit
 
 Run as a program, it is the server; Hearsay imports it as the system.
 """

@@ -56,13 +56,13 @@ def faults(made: System, kind: str) -> set[str]:
 @pytest.mark.parametrize(
     ("methods", "kind", "expected"),
     [
-        ("command", "outage", "kill terminate pause"),
-        ("address kill start", "outage", "kill"),
-        ("address pause resume", "rolling", "pause"),
-        ("command add_node remove_node", "membership", "remove-node"),
-        ("command transfer_leadership", "membership", "transfer-leadership"),
-        ("address cut heal", "non-transitive", "non-transitive"),
-        ("command", "disk", "fill-disk slow-disk fail-sync read-only-disk"),
+        ("command", "kill:all", "kill terminate pause"),
+        ("address kill start", "kill:all", "kill"),
+        ("address pause resume", "kill:rolling", "pause"),
+        ("command add_node remove_node", "membership", "membership:remove"),
+        ("command transfer_leadership", "membership", "membership:transfer"),
+        ("address cut heal", "partition:non-transitive", "partition:non-transitive"),
+        ("command", "disk", "disk:full disk:slow disk:fail-sync disk:read-only"),
     ],
 )
 def test_a_kind_keeps_the_variants_that_are_possible(
@@ -78,17 +78,19 @@ def test_a_missing_method_is_named() -> None:
 
 def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
     made = system(command=method, files=("*.log",))
-    assert faults(made, "power") == {"lose-power"}
-    assert "lose-power" not in faults(made, "outage")
-    assert not {"power", "skew", "tear", "crash", "disk"} & {*catalogue_of(made).routine()}
-    assert "skew" in catalogue_of(system(command=method, failpoints=("clock",))).routine()
+    assert faults(made, "power") == {"power"}
+    assert "power" not in faults(made, "kill:all")
+    assert not {"power", "clock:skew", "crash:torn", "crash", "disk"} & {
+        *catalogue_of(made).routine()
+    }
+    assert "clock:skew" in catalogue_of(system(command=method, failpoints=("clock",))).routine()
 
 
 def test_all_has_partitions_for_nodes_elsewhere_only_if_they_can_be_cut() -> None:
     assert "partition" not in catalogue_of(system(address=method)).routine()
     routine = catalogue_of(system(address=method, cut=method, heal=method)).routine()
-    assert {"partition", "flapping"} <= {*routine}
-    assert "slow-partition" not in routine
+    assert {"partition", "partition:flapping"} <= {*routine}
+    assert "partition:slow" not in routine
 
 
 def test_all_leaves_out_what_needs_more_nodes() -> None:
@@ -132,12 +134,15 @@ def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
         ('kind = "compat"', "3: kind: .*compact, read-only"),
         ('kind = "compact"\ntarget = "role:proxy"', "4: target: 'proxy' is not .*router, shard"),
         (
-            'kind = "crash-at"\ntarget = "any"\nmoment = "send"',
-            "3: kind: crash-at: Store has no moment 'send'; choose one of any, before-write",
+            'kind = "crash"\ntarget = "any"\nmoment = "send"',
+            "3: kind: crash: Store has no moment 'send'; choose one of any, before-write",
         ),
-        ('kind = "crash-at"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not a glob"),
+        ('kind = "crash"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not a glob"),
         ('kind = "compact"\nlevel = 3', "4: level: unknown field"),
-        ('kind = "remove-node"\ntarget = "any"', "3: kind: remove-node: Store needs add_node"),
+        (
+            'kind = "membership:remove"\ntarget = "any"',
+            "3: kind: membership:remove: Store needs add_node",
+        ),
     ],
 )
 def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
@@ -148,7 +153,7 @@ def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
 @pytest.mark.parametrize(
     ("name", "target", "said"),
     [
-        ("restart", "any", "has this name"),
+        ("kill:restart", "any", "has this name"),
         ("flip_bit", "any", "has this name"),
         ("all", "any", "has this name"),
         ("setup", "any", "has this name"),
@@ -165,9 +170,9 @@ def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
     assert catalogue.suffered() == STOCK.suffered()
     assert catalogue.routine() == tuple(
-        kind for kind in KINDS if kind not in ("damage", "wall-clock")
+        kind for kind in KINDS if kind not in ("damage", "clock:skew")
     )
-    assert list(catalogue.left_out(node_names(5)).values()) == [["wall-clock"]]
+    assert list(catalogue.left_out(node_names(5)).values()) == [["clock:skew"]]
 
 
 def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
@@ -184,12 +189,12 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     catalogue.variants("kill", THREE)
     assert not tried
     with pytest.raises(ImpossiblePlan, match=r"skew: the kernel refuses \(ask"):
-        catalogue.variants("skew", THREE)
-    written = '[[fault]]\nat = 1\nkind = "bump-clock"\ntarget = "any"\noffset = "1 s"'
-    with pytest.raises(MalformedSchedule, match="3: kind: bump-clock: the kernel refuses"):
+        catalogue.variants("clock:skew", THREE)
+    written = '[[fault]]\nat = 1\nkind = "clock:bump"\ntarget = "any"\noffset = "1 s"'
+    with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
-    assert "skew" in catalogue.left_out(THREE)["the kernel refuses (ask for a newer one)"]
+    assert "clock:skew" in catalogue.left_out(THREE)["the kernel refuses (ask for a newer one)"]
 
 
 def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -197,7 +202,7 @@ def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyP
     with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
         faults(system(command=method), "disk")
     (line,) = catalogue_of(system(command=method, tolerates_damage=True)).missing("disk", THREE)
-    assert line == "slow-disk, fill-disk, fail-sync, read-only-disk: no magic here"
+    assert line == "disk:slow, disk:full, disk:fail-sync, disk:read-only: no magic here"
 
 
 def test_a_run_says_what_its_kinds_leave_out() -> None:
@@ -211,7 +216,13 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
 
 def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
     frail, sturdy = system(command=method), system(command=method, tolerates_damage=True)
-    five = {"flip-bit", "zero-block", "truncate-file", "restore-file", "lose-disk"}
+    five = {
+        "damage:flip-bit",
+        "damage:zero-block",
+        "damage:truncate",
+        "damage:restore",
+        "damage:wipe",
+    }
     assert faults(frail, "damage") == five
     assert five.isdisjoint(faults(frail, "disk"))
     assert "damage" not in catalogue_of(frail).routine()
@@ -221,11 +232,14 @@ def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
 
 
 def test_a_systems_own_damage_replaces_hearsays() -> None:
-    assert faults(system(command=method, damage=method), "damage") == {"flip-bit", "lose-disk"}
+    assert faults(system(command=method, damage=method), "damage") == {
+        "damage:flip-bit",
+        "damage:wipe",
+    }
 
 
 def test_a_schedule_may_name_the_files_to_damage() -> None:
-    written = '[[fault]]\nat = 1\nkind = "flip-bit"\ntarget = "any"\nfiles = "{}"'
+    written = '[[fault]]\nat = 1\nkind = "damage:flip-bit"\ntarget = "any"\nfiles = "{}"'
     read = toml_schedule.read(written.format("*.wal"), THREE, catalogue_of(Store()))
     assert schedule.decode(schedule.encode(read)).steps[0].fault == FlipBit(
         AnyNode(), files="*.wal"

@@ -69,19 +69,19 @@ def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> 
 
 def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
     bare = system(address=method)
-    prepared(bare, "slow", "reset", "partition")
+    prepared(bare, "slow", "connections:reset", "partition")
     with pytest.raises(BadInput) as refused:
         prepared(bare, "partition", "kill")
     assert "--faults: kill: Store needs kill() and start() for that" in str(refused.value)
     able = system(address=method, kill=method, start=method)
-    prepared(able, "kill", "crash-loop", "outage", "restart", "all")
-    for kind in ("skew", "terminate"):
+    prepared(able, "kill", "kill:loop", "kill:all", "kill:restart", "all")
+    for kind in ("clock:skew", "kill:terminate"):
         with pytest.raises(BadInput, match="Store runs outside Hearsay"):
             prepared(able, kind)
 
 
 def test_files_are_damaged_only_where_hearsay_runs_the_node() -> None:
-    for kind in ("flip-bit", "tear", "power"):
+    for kind in ("damage:flip-bit", "crash:torn", "power"):
         prepared(system(command=method, files=("*.log",)), kind)
         prepared(system(command=method), kind)
         with pytest.raises(BadInput, match="Store runs outside Hearsay"):
@@ -89,9 +89,9 @@ def test_files_are_damaged_only_where_hearsay_runs_the_node() -> None:
 
 
 def test_a_disk_can_be_full_where_hearsay_runs_the_node() -> None:
-    prepared(system(command=method), "fill-disk")
+    prepared(system(command=method), "disk:full")
     with pytest.raises(BadInput, match="Store runs outside Hearsay"):
-        prepared(system(address=method, kill=method, start=method), "fill-disk")
+        prepared(system(address=method, kill=method, start=method), "disk:full")
 
 
 def test_a_run_remembers_what_its_system_promises_and_how_it_was_set() -> None:

@@ -55,7 +55,7 @@ latency = "50 ms"
 
 [[fault]]
 at = 4.5
-kind = "reset"
+kind = "connections:reset"
 target = "all"
 """
 MENDED = 'self.log.write(json.dumps([key, value]) + "\\n")\n        self.log.flush()'

@@ -179,7 +179,7 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
     for seed in range(40):
         plan = plan_of(seed, CATALOGUE[bug], guided=seed % 2 == 0)
         if "lost its disk" in said:
-            plan = draw_plan(seed, {"bug": bug, "nodes": 3, "faults": ("lose-disk",)})
+            plan = draw_plan(seed, {"bug": bug, "nodes": 3, "faults": ("damage:wipe",)})
         simulated = simulate(plan)
         verdict = check_liveness(simulated.events, simulated.traces)
         if isinstance(verdict, Invalid):

@@ -15,7 +15,8 @@ from tests.system_under_test.gossip_raft.runtime.wire.test_client import RESULTS
 
 
 @pytest.mark.parametrize(
-    ("rate_hz", "fault", "expected"), [(5000, "kill", 2), (100, "kill", 3), (5000, "crowd", 3)]
+    ("rate_hz", "fault", "expected"),
+    [(5000, "kill", 2), (100, "kill", 3), (5000, "connections:limit", 3)],
 )
 async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
     rate_hz: int, fault: str, expected: int, tmp_path: Path

@@ -53,9 +53,12 @@ TRACES: dict[str, list[NodeEvent]] = {
 @pytest.mark.parametrize(
     ("held", "expected"),
     [
-        (fault("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"), "n0 had no connection to n1 and n2"),
-        (fault("one-way", "n0", "n1 -x-> n0"), "n0 heard nothing from n1"),
-        (fault("one-way", "n0", "n0 -x-> n1"), "n1 heard nothing from n0"),
+        (
+            fault("partition:isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"),
+            "n0 had no connection to n1 and n2",
+        ),
+        (fault("partition:one-way", "n0", "n1 -x-> n0"), "n0 heard nothing from n1"),
+        (fault("partition:one-way", "n0", "n0 -x-> n1"), "n1 heard nothing from n0"),
         (fault("pause", "n0"), "n0 was paused"),
         (fault("pause", "n1"), ""),
     ],
@@ -88,7 +91,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
 def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
     assert Surroundings([], TRACES).explain(found).said == expected
     # Times of nodes with wrong clocks cannot be compared.
-    assert Surroundings([fault("bump-clock", "n1")], TRACES).explain(found).said == ""
+    assert Surroundings([fault("clock:bump", "n1")], TRACES).explain(found).said == ""
 
 
 def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
@@ -136,7 +139,7 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
         f"{said}; nobody stood for election from 2.000 s to 9.000 s",
         2 * SECOND,
     )
-    assert Surroundings([fault("drift-clock", "n1")], traces).explain(stuck).said == said
+    assert Surroundings([fault("clock:rate", "n1")], traces).explain(stuck).said == said
     assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck).said
     never = Surroundings([], {"n0": traces["n0"][1:]}).explain(stuck)
     assert never.said.startswith("no node has ever led")
@@ -158,17 +161,17 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
 
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
-    around = Surroundings([fault("lose-disk", "n0")], {"n0": [empty]})
+    around = Surroundings([fault("damage:wipe", "n0")], {"n0": [empty]})
     sentences = around.explain(violation("terms never go back")).said
     assert sentences.startswith(
-        "a fault destroyed data of n0 (lose-disk at 2.000 s); a correct node "
+        "a fault destroyed data of n0 (damage:wipe at 2.000 s); a correct node "
     )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
-    assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
-        "a fault had stopped n0 (lose-power at 2.000 s)"
+    assert Surroundings([fault("power", "n0")], kept).explain(violation("recovery")).said == (
+        "a fault had stopped n0 (power at 2.000 s)"
     )
-    assert Surroundings([fault("crash-at", "n0")], kept).explain(violation("recovery")).said == (
-        "a fault had crashed n0 in the middle of its work (crash-at, after 2.000 s)"
+    assert Surroundings([fault("crash", "n0")], kept).explain(violation("recovery")).said == (
+        "a fault had crashed n0 in the middle of its work (crash, after 2.000 s)"
     )
     dying = violation("unexpected death")
     assert Surroundings([fault("kill", "n0")], {}).explain(dying).said == (

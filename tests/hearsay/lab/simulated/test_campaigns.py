@@ -41,7 +41,11 @@ OUTDATED: Final = Campaign(
 """Nodes take snapshots all the time, and a bad network delivers old ones late or twice."""
 CHURNING: Final = Campaign(nodes=5, faults=("membership", "partition", "crash"), node=COMPACTING)
 LEASING: Final = Campaign(
-    nodes=3, faults=("isolate", "drift"), workload="register", reads="lease", node=QUICK
+    nodes=3,
+    faults=("partition:isolate", "clock:drift"),
+    workload="register",
+    reads="lease",
+    node=QUICK,
 )
 
 
@@ -74,7 +78,14 @@ def events_of(runs: Sequence[Simulated], kind: type[NodeEvent]) -> list[NodeEven
 def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> None:
     runs = ATTACKED.survived(4 * depth)
     faults = {e.kind for run in runs for e in run.events if isinstance(e, FaultBegan)}
-    assert faults >= {"isolate", "one-way", "halves", "kill", "crash-at", "lossy"}, faults
+    assert faults >= {
+        "partition:isolate",
+        "partition:one-way",
+        "partition:halves",
+        "kill",
+        "crash",
+        "lossy",
+    }, faults
 
 
 def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) -> None:

@@ -93,7 +93,7 @@ def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_eno
     # With this seed, replacing a node used to last until the end of the run: a partition blocked
     # the replacement, and was due to be undone only after it.
     plan = draw_plan(400151, {})
-    assert {"replace", "partition"} <= set(plan.options.faults)
+    assert {"membership:replace", "partition"} <= set(plan.options.faults)
     assert plan.options.at_once != 1
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
 

@@ -217,7 +217,7 @@ class Misnumbered(Tellers):
         (Elsewhere, {"network": "hosts"}, "run outside Hearsay"),
         (None, {"network": "hosts"}, "gossip-raft runs only with --network proxies"),
         (Tellers, {"network": "host"}, "--network: .*hosts"),
-        (Tellers, {"faults": "drop-reply"}, "sees no calls; use --network proxies"),
+        (Tellers, {"faults": "calls:drop-reply"}, "sees no calls; use --network proxies"),
         (Misnumbered, {}, "ports go from 1 to 65535"),
     ],
 )

@@ -54,10 +54,10 @@ ENDING: tuple[Fault, ...] = (
     ReplaceNode(Follower()),
 )
 FOUND = {
-    "tear-log": "incomplete",
-    "flip-bit": "rebuilt",
-    "lose-disk": "rebuilt",
-    "replace-node": "rebuilt",
+    "crash:torn": "incomplete",
+    "damage:flip-bit": "rebuilt",
+    "damage:wipe": "rebuilt",
+    "membership:replace": "rebuilt",
 }
 
 

@@ -62,7 +62,7 @@ async def test_what_setup_has_stored_survives(tmp_path: Path) -> None:
 
 
 def test_a_schedule_chooses_what_survives() -> None:
-    text = '[[fault]]\nat = 1\nkind = "lose-power"\ntarget = "all"\ntorn = "sectors"'
+    text = '[[fault]]\nat = 1\nkind = "power"\ntarget = "all"\ntorn = "sectors"'
     assert toml_schedule.read(text, [NodeId("n0")]).steps[0].fault == LosePower(All(), "sectors")
     with pytest.raises(MalformedSchedule, match="5: torn: "):
         toml_schedule.read(text.replace("sectors", "half"), [NodeId("n0")])
