@@ -228,12 +228,13 @@ def _partitions(nodes: Sequence[NodeId]) -> Sequence[Form]:
 
 
 def _on_nodes(fault: Callable[[Target], Fault]) -> Forms:
-    return lambda nodes: [fault(whom) for whom in (Leader(), Follower(), *_minority(nodes))]
+    def forms(nodes: Sequence[NodeId]) -> Sequence[Form]:
+        targets: list[Target] = [Leader(), Follower()]
+        if minority_size(len(nodes)) > 1:
+            targets.append(Minority())
+        return [fault(target) for target in targets]
 
-
-def _minority(nodes: Sequence[NodeId]) -> list[Minority]:
-    """Return a minority as a further target, unless that is a single node."""
-    return [Minority()] if minority_size(len(nodes)) > 1 else []
+    return forms
 
 
 def _on_links(fault: Callable[[Target], Fault]) -> Forms:
@@ -249,7 +250,8 @@ def _each_of(nodes: Sequence[NodeId]) -> list[Target]:
 
 
 def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[Form]:
-    return [_series(1_200, 0, *[Kill(whom)] * 3) for whom in (Leader(), *_each_of(nodes))]
+    victims: list[Target] = [Leader(), *_each_of(nodes)]
+    return [_series(1_200, 0, *[Kill(whom)] * 3) for whom in victims]
 
 
 def _rolling(nodes: Sequence[NodeId]) -> Sequence[Form]:

@@ -200,7 +200,7 @@ def test_a_leader_that_is_cut_off_gives_up() -> None:
 
 
 def test_one_whose_links_are_only_slow_may_lead_on() -> None:
-    slow = fault("partition:isolate", ("n0",), 200, 250, "leader; 5 ± 1 ms: n0 <-x-> n1")
+    slow = fault("partition:slow", ("n0",), 200, 250, "leader; 5 ± 1 ms: n0 <-x-> n1")
     assert kinds(quiet(), slow) == set()
 
 

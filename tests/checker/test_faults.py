@@ -18,7 +18,7 @@ def ended(fault: int, effect: bool | None, evidence: str = "dropped nothing") ->
 
 
 def missed(fault: int, why: str) -> Note:
-    return Note(time=Nanos(1), text=f"fault {fault} {why}", fault=fault)
+    return Note(time=Nanos(1), text=why, fault=fault)
 
 
 def test_a_run_in_which_no_fault_took_effect_has_proven_nothing_and_says_why() -> None:

@@ -59,10 +59,12 @@ TRIALS: Final = (
     Trial("--system etcd --faults damage --time 30"),
     Trial("--system etcd --faults membership:storm,kill --time 40"),
     Trial(
-        f"{_ETCD_ON_HOSTS} --faults partition,slow,connections:reset,slow:random,slow:throttle,connections:refuse,connections:half-open"
+        f"{_ETCD_ON_HOSTS} --faults partition,slow,connections:reset,slow:random,slow:throttle,"
+        "connections:refuse,connections:half-open"
     ),
     Trial(
-        f"{_ETCD_ON_HOSTS} --faults connections:limit,partition:flapping,partition:non-transitive,partition:slow,connections:slow-close,lossy"
+        f"{_ETCD_ON_HOSTS} --faults connections:limit,partition:flapping,partition:non-transitive,"
+        "partition:slow,connections:slow-close,lossy"
     ),
     Trial(f"{_UDP},lossy,connections:refuse,slow:throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
@@ -125,7 +127,8 @@ TRIALS: Final = (
     Trial("--system redis --faults partition", "Stale read"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),
     Trial(
-        "--system redis --nodes 1 --workload set-full --faults power,crash:torn,damage:flip-bit --time 20"
+        "--system redis --nodes 1 --workload set-full"
+        " --faults power,crash:torn,damage:flip-bit --time 20"
     ),
     Trial(
         "--system redis --nodes 1 --workload set-full --faults damage:truncate --time 10",

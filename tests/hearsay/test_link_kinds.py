@@ -10,21 +10,19 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.nemesis.fault import FlappingPrimary
 from hearsay.nemesis.faults.network import Imposed
-from hearsay.nemesis.kinds import KINDS, faults_of, variants_of
+from hearsay.nemesis.kinds import faults_of, is_usual
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from tests.nemesis.fake_system import node_names
 
 ON_LINKS = [
     kind
-    for kind in KINDS
-    if any(
-        isinstance(fault, Imposed | FlappingPrimary)
-        for fault in faults_of(variants_of(kind, node_names(5)))
-    )
+    for kind, forms in SIMULATED.suffered().items()
+    if (not is_usual(kind) or kind.startswith("calls:"))
+    and any(isinstance(fault, Imposed | FlappingPrimary) for fault in faults_of(forms))
 ]
 
 

@@ -43,7 +43,7 @@ def faults(*lines: Line, are_timed: bool = True) -> list[tuple[str, int, int]]:
         ("start-partition", "stop-partition", "partition"),
         ("kill", "start", "kill"),
         ("pause", "resume", "pause"),
-        ("bump-clock", "reset-clock", "bump-clock"),
+        ("bump-clock", "reset-clock", "clock:bump"),
     ],
 )
 def test_a_fault_holds_until_it_is_undone(start: str, stop: str, kind: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 
 from hearsay.system_under_test.conditions import Condition, Cut
@@ -114,3 +115,9 @@ class FakeSystem(BareSystem):
         self.note(f"transfer to {target}")
         self._leader = target
         return Evidence("leadership was handed over", effect=True)
+
+
+def cuts_in(arrows: str) -> tuple[tuple[str, str], ...]:
+    """Return (source, target) for each link in a text such as "n0 <-x-> n1, n2 -x-> n0"."""
+    found = re.findall(r"(\w+) (<?)-x-> (\w+)", arrows)
+    return tuple(sorted({(a, b) for a, _, b in found} | {(b, a) for a, both, b in found if both}))

@@ -1,26 +1,38 @@
-"""Every kind of fault that can be planned has a description of its effects on the cluster."""
+"""Every fault that can be planned has known effects on the cluster, and a name with help."""
 
 from __future__ import annotations
 
+from typing import get_args
+
+import pytest
+from hypothesis import given
+
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, effects_of
-from hearsay.nemesis.fault import HealAll, kind_of
-from hearsay.nemesis.kinds import KINDS, faults_of, meaning_of, variants_of
-from tests.nemesis.fake_system import node_names
-
-NAMES = EFFECTS.keys() - {"weather"}
-"""Only old journals have that name."""
-
-
-def test_every_planned_fault_has_effects() -> None:
-    variants = (variant for kind in KINDS for variant in variants_of(kind, node_names(5)))
-    assert set(map(kind_of, faults_of(variants))) == NAMES
+from hearsay.nemesis.fault import Custom, Fault, HealAll, Isolate, kind_of
+from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, forms_of, names_in
+from hearsay.nemesis.strategies import conditions
+from hearsay.nemesis.target import Leader
+from hearsay.system_under_test.conditions import Condition, Cut, Flapping
 
 
-def test_every_planned_fault_is_explained_in_words() -> None:
-    for meaning in map(meaning_of, NAMES):
-        assert " " in meaning
-        assert not {"`", "_", "\n"} & set(meaning), "users do not know the names in the code"
-    assert meaning_of("start-partition") == ""
+@pytest.mark.parametrize("name", FAULT_KINDS)
+def test_every_planned_fault_has_effects_and_help(name: str) -> None:
+    names = names_in(forms_of(name, SAMPLE_NODES, FAULT_KINDS))
+    assert names
+    assert all(effects_of(each) and each in FAULT_KINDS for each in names)
+
+
+def test_schedules_and_effects_use_only_the_names_of_the_table() -> None:
+    classes = {*get_args(Fault)} - {Custom, HealAll}
+    assert {*EFFECTS, *(each.__struct_config__.tag for each in classes)} <= FAULT_KINDS.keys()
+
+
+@given(conditions())
+def test_a_partition_passes_for_a_cut_only_if_it_cuts(how: Condition) -> None:
+    name = kind_of(Isolate(Leader(), how=how))
+    assert name in FAULT_KINDS
+    assert (name == "partition:isolate") == isinstance(how, Cut)
+    assert (effects_of(name) == Effect.CUTS_LINKS) == isinstance(how, Cut | Flapping)
 
 
 def test_a_kind_of_another_project_has_none_that_are_known() -> None:

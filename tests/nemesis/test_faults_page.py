@@ -6,8 +6,7 @@ import re
 from typing import get_args
 
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.kinds import FAULT_KINDS, faults_of, variants_of
+from hearsay.nemesis.kinds import FAULT_KINDS, is_usual
 from hearsay.nemesis.toml_schedule import read
 from hearsay.system_under_test.conditions import Condition
 from tests.golden_files import GoldenFiles
@@ -20,11 +19,11 @@ BEGIN, END = "<!-- kinds: begin -->\n", "<!-- kinds: end -->\n"
 
 
 def table() -> str:
-    rows = ["| kind | what happens | faults |", "|---|---|---|"]
-    for kind, package in FAULT_KINDS.items():
-        single = dict.fromkeys(map(kind_of, faults_of(variants_of(kind, node_names(5)))))
-        faults = ", ".join(f"`{name}`" for name in single)
-        rows.append(f"| `{kind}` | {package.summary} | {faults} |")
+    rows = ["| kind | variant | what happens |", "|---|---|---|"]
+    for name, known in FAULT_KINDS.items():
+        variant = f"**`{name}`**" if is_usual(name) else f"`{name}`"
+        names = f" | {variant}" if ":" in name else f" `{name}` |"
+        rows.append(f"|{names} | {known.summary} |")
     return "\n".join(rows) + "\n"
 
 

@@ -12,7 +12,6 @@ from hearsay.nemesis.fault import (
     FlappingPrimary,
     Halves,
     HealAll,
-    Impair,
     Isolate,
     Kill,
     LeaderSide,
@@ -29,17 +28,22 @@ from hearsay.nemesis.fault import (
     TransferLeadership,
     kind_of,
 )
+from hearsay.nemesis.faults.network import (
+    DropReplies,
+    DuplicateCalls,
+    FailCalls,
+    HalfOpenConnections,
+    RefuseConnections,
+)
 from hearsay.nemesis.inject import Injected, check_supported, heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from hearsay.system_under_test.conditions import (
     Condition,
-    HalfOpen,
     Lossy,
     Refusing,
     RpcFault,
     RpcFaultKind,
     Slow,
-    name_of,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -58,8 +62,8 @@ REVERSIBLE: tuple[Fault, ...] = (
     FlappingPrimary(Nanos(5)),
     Isolate(Leader(), how=Slow(Nanos(5))),
     LossyLinks(All(), loss=0.5),
-    Impair(Leader(), HalfOpen()),
-    Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY)),
+    HalfOpenConnections(Leader()),
+    DropReplies(All()),
     Shun(Minority()),
     Sieve(0.5),
     RemoveNode(Minority()),
@@ -137,6 +141,7 @@ async def test_isolating_the_leader_cuts_its_links_to_nodes_but_not_to_clients()
         nodes=(NodeId("n1"),),
         detail="leader; n0 <-x-> n1, n1 <-x-> n2",
         links=system.cuts,
+        leader=NodeId("n1"),
     )
     assert await undo(injected, system) == Evidence("dropped 812 bytes on 4 links", effect=True)
 
@@ -307,9 +312,14 @@ async def test_imposed_condition_meets_clients_unless_it_repeats_requests(
     condition: Condition, of_clients: bool
 ) -> None:
     system = FakeSystem(leader="n1")
-    injected = await inject(Impair(Leader(), condition), system, rng())
+    injected = await inject(Isolate(Leader(), clients=True, how=condition), system, rng())
     assert any(CLIENTS in (link.source, link.target) for link in injected.links) == of_clients
-    assert injected.kind == name_of(condition)
+
+
+@pytest.mark.parametrize("fault", [DropReplies(Leader()), DuplicateCalls(Leader())], ids=kind_of)
+async def test_only_calls_that_are_not_repeated_are_hit_on_clients_links(fault: Fault) -> None:
+    injected = await inject(fault, FakeSystem(leader="n1"), rng())
+    assert (Link(CLIENTS, "n1") in injected.links) == isinstance(fault, DropReplies)
 
 
 async def test_a_condition_that_the_system_cannot_suffer_is_refused_with_its_reason() -> None:
@@ -318,12 +328,12 @@ async def test_a_condition_that_the_system_cannot_suffer_is_refused_with_its_rea
             return "all is encrypted" if isinstance(condition, RpcFault) else None
 
     for fault in (
-        Impair(All(), RpcFault(RpcFaultKind.FAIL)),
+        FailCalls(All()),
         Isolate(Leader(), how=RpcFault(RpcFaultKind.DROP_REPLY)),
     ):
         with pytest.raises(UnsupportedFault, match="all is encrypted"):
             check_supported([fault], Encrypted())
-    check_supported([Impair(All(), Refusing()), Isolate(Leader())], Encrypted())
+    check_supported([RefuseConnections(All()), Isolate(Leader())], Encrypted())
 
 
 async def test_a_reset_breaks_all_connections_of_a_node_once() -> None:

@@ -12,7 +12,7 @@ from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.network import FlappingPrimary
 from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import Nanos, NodeId
-from tests.nemesis.fake_system import node_names
+from tests.nemesis.fake_system import cuts_in, node_names
 
 
 def orders(smallest: int = 1) -> st.SearchStrategy[list[NodeId]]:
@@ -136,21 +136,10 @@ def test_cuts_are_described_by_direction() -> None:
 def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
     nodes = node_names(50)
     cuts = partition.between(nodes[2:3], nodes[9:])
-    words = f"leader; {partition.describe_cuts(cuts)}; late"
-    assert frozenset(partition.cuts_in(words)) == cuts
-    brief = "leader; n2 <-x-> n9, n2 <-x-> n10, n2 <-x-> n11 and 38 more; late"
-    assert partition.abridge_cuts(words) == brief
-    assert partition.abridge_cuts(brief) == brief
+    assert partition.describe_cuts(cuts) == "n2 <-x-> n9, n2 <-x-> n10, n2 <-x-> n11 and 38 more"
     assert partition.describe_silence(cuts).endswith(
         "n9, n10, n11, n12, n13, n14, n15, n16 and 33 more"
     )
-
-
-def test_cuts_are_read_back_from_the_words_of_a_fault() -> None:
-    cuts = [Link("n0", "n1"), Link("n1", "n0"), Link("n2", "n0")]
-    words = f"leader; {partition.describe_cuts(cuts)}"
-    assert partition.cuts_in(words) == tuple(sorted(cuts))
-    assert partition.cuts_in("20 ms") == ()
 
 
 @pytest.mark.parametrize(
@@ -164,4 +153,4 @@ def test_cuts_are_read_back_from_the_words_of_a_fault() -> None:
     ],
 )
 def test_cuts_are_told_as_who_does_not_hear_whom(cuts: str, said: str) -> None:
-    assert partition.describe_silence(partition.cuts_in(cuts)) == said
+    assert partition.describe_silence([Link(*cut) for cut in cuts_in(cuts)]) == said

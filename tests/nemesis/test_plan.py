@@ -10,9 +10,10 @@ from hypothesis import strategies as st
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, Isolate, Kill, MajoritiesRing, Pause, Terminate, kind_of
-from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, variants_of
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named
+from hearsay.old_names import OLD_FAULTS
 from hearsay.system_under_test.names import SECOND, Nanos
 from tests.nemesis.fake_system import node_names
 
@@ -42,7 +43,7 @@ def test_thirty_seconds_hold_six_faults_of_differing_kinds(seed: int) -> None:
 @settings(deadline=None)
 @given(
     st.integers(),
-    st.frozensets(st.sampled_from(list(STOCK.suffered()))),
+    st.frozensets(st.sampled_from(list(STOCK.suffered(node_names(2))))),
     st.integers(2, 9),
     st.integers(1, 300 * SECOND),
 )
@@ -105,11 +106,11 @@ def test_no_kinds_means_no_faults() -> None:
     assert isinstance(only.fault, HealAll)
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_every_kind_has_a_line_of_its_own_and_different_variants(kind: str) -> None:
-    for count in (3, 5):
-        variants = variants_of(kind, node_names(count))
-        assert len(set(map(repr, variants))) == len(variants) > 0
+@pytest.mark.parametrize("kind", FAULT_KINDS)
+def test_every_kind_has_a_line_of_its_own_and_different_forms(kind: str) -> None:
+    for count in (4 if kind == "partition:ring" else 3, 5):
+        forms = forms_of(kind, node_names(count), FAULT_KINDS)
+        assert len(set(map(repr, forms))) == len(forms) > 0
     assert FAULT_KINDS[kind].summary
 
 
@@ -142,12 +143,57 @@ def test_faults_overlap_when_asked(seed: int, at_once: int) -> None:
 
 
 def test_an_unknown_kind_is_refused_with_those_known() -> None:
-    with pytest.raises(ImpossiblePlan, match="'comet' is not one of partition, kill, pause, slow"):
+    with pytest.raises(ImpossiblePlan, match="'comet' is not one of partition, slow, lossy, "):
         plan(random.Random(0), ["comet"], THREE, HALF_MINUTE)
 
 
+def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
+    usual = {
+        kind: " ".join(name.partition(":")[2] for name in filter(is_usual, variants_of(kind)))
+        for kind in KINDS
+    }
+    assert usual == {
+        "partition": "isolate one-way halves bridge ring shun sieve",
+        "slow": "uniform",
+        "lossy": "",
+        "connections": "reset",
+        "calls": "drop-request drop-reply duplicate delay reorder fail",
+        "kill": "once",
+        "pause": "",
+        "crash": "at-call",
+        "power": "",
+        "disk": "full slow read-only fail-sync",
+        "damage": "flip-bit zero-block truncate restore wipe",
+        "clock": "bump rate",
+        "membership": "remove transfer",
+    }
+
+
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [
+        ("outage", "'outage' is now written kill:all"),
+        ("kill:lop", "did you mean kill:loop. If not, choose one of kill:once, kill:terminate"),
+        ("partition:ring", "partition:ring: needs at least 4 nodes; this run has 3"),
+        ("gossip-cut", "is not one of partition"),
+    ],
+)
+def test_a_wrong_variant_is_refused_with_advice(name: str, said: str) -> None:
+    with pytest.raises(ImpossiblePlan, match=said):
+        plan(random.Random(0), [name], THREE, HALF_MINUTE)
+
+
+def test_old_names_are_gone_and_their_new_ones_exist() -> None:
+    assert OLD_FAULTS.keys().isdisjoint(FAULT_KINDS)
+    assert {new for old, new in OLD_FAULTS.items() if old != "impair"} <= FAULT_KINDS.keys()
+
+
+def test_no_stock_fault_names_an_rpc() -> None:
+    assert "RPC'" not in repr([forms_of(name, node_names(5), FAULT_KINDS) for name in FAULT_KINDS])
+
+
 def test_one_node_cannot_be_partitioned() -> None:
-    with pytest.raises(ImpossiblePlan, match="partition needs at least 2 nodes; this run has 1"):
+    with pytest.raises(ImpossiblePlan, match="partition: needs at least 2 nodes; this run has 1"):
         plan(random.Random(0), ["partition"], node_names(1), HALF_MINUTE)
 
 

@@ -2,8 +2,10 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Isolate, Kill, OneWay, SlowLinks, TransferLeadership
+from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.nemesis.toml_schedule import read, write
@@ -80,11 +82,10 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        (
-            '"partition:isolate"',
-            '"explode"',
-            "7: kind: Invalid value 'explode'; choose one of isolate, ",
-        ),
+        ('"partition:isolate"', '"explode"', "7: kind: 'explode' is not one of partition, slow, "),
+        ('"partition:isolate"', '"isolate"', "7: kind: 'isolate' is now written partition:isolate"),
+        ('"partition:isolate"', '"partition"', "7: kind: partition has several variants; choose"),
+        ('"kill"', '"kill:loop"', "13: kind: kill:loop is a series; repeat kill with every"),
         ('kind = "kill"\n', "", "10: kind: is missing"),
         ('"leader"', '"boss"', "8: target: 'boss' is not one of leader, follower"),
         ('["n0", "n2"]', '["n0", "n0"]', "14: target: nodes: ('n0', 'n0') must name"),
@@ -109,7 +110,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
             "22: juttir: unknown field; choose one of at,",
         ),
         ('"leader"', '"leader"\nhow = { condition = "cut", los = 1 }', "9: los: unknown field"),
-        ('target = "leader"', "how = {}", "8: how: condition: is missing"),
+        ('target = "leader"', "how = {}", "8: condition: is missing; choose one of cut, "),
         ("times = 3", "times = 0", "29: times: 0 is not a positive whole number"),
         ('every = "250 ms"\n', "", "28: times: needs the field 'every'"),
         (
@@ -148,6 +149,25 @@ def test_a_time_in_nanoseconds_is_told_by_the_name_it_was_given() -> None:
     with pytest.raises(MalformedSchedule) as raised:
         read(GOOD.replace('latency = "30 ms"', "latency_ns = true"), NODES)
     assert str(raised.value).startswith("21: latency_ns: ")
+
+
+@pytest.mark.parametrize("name", FAULT_KINDS)
+def test_the_faults_of_every_name_are_written_and_read_again(name: str) -> None:
+    steps = [timed(0, 1, fault) for fault in faults_of(forms_of(name, SAMPLE_NODES, FAULT_KINDS))]
+    schedule = Schedule(steps=(*steps, heal_at(MS)))
+    assert read(write(schedule), SAMPLE_NODES, Catalogue()) == schedule
+
+
+@pytest.mark.parametrize(
+    ("lines", "fault"),
+    [
+        ('kind = "kill:once"\ntarget = "follower"', Kill(Follower())),
+        ('kind = "kill:all"', Kill(All())),
+        ('kind = "slow:uniform"\njitter = "0 s"', SlowLinks(Leader(), Nanos(100 * MS))),
+    ],
+)
+def test_a_variant_supplies_the_fields_that_are_left_out(lines: str, fault: object) -> None:
+    assert read(f"[[fault]]\nat = 1\n{lines}", NODES).steps[0] == timed(1_000, 0, fault)
 
 
 def test_faults_may_stand_in_one_line() -> None:

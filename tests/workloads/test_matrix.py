@@ -19,8 +19,9 @@ from hearsay.driver.planning import plan_faults
 from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.judge import judge
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -111,7 +112,7 @@ def plan_of(
     return Plan(options=run_options, schedule=schedule, world=WorldOptions(nodes=run_options.nodes))
 
 
-KINDS: Final = STOCK.routine()
+KINDS: Final = (*SIMULATED.routine(), *variants_of("calls"))
 PAIRS: Final = [
     pytest.param(
         workload, kind, marks=[pytest.mark.deep] if place % len(WORKLOADS) != number else []

@@ -472,7 +472,7 @@ class System(abc.ABC):
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> object:
         """Make ``node`` the leader of ``nodes``.
 
-        Override this to get ``--faults membership:storm``, and transfers in ``--faults membership``.
+        Override this to get the variants ``membership:transfer`` and ``membership:storm``.
         Errors mean what they mean in a method with ``@fault``.
         """
         raise NotImplementedError

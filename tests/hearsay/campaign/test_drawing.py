@@ -197,7 +197,7 @@ def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) 
     (coverage,) = summary.coverage
     assert coverage.reached["faults"] == ("none", "partition")
     assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
-    assert "damage, tear: only with System.tolerates_damage" in page(summary)
+    assert "crash:torn, damage: only with System.tolerates_damage" in page(summary)
     assert summary.groups[0].shape == ("kill",)
 
 

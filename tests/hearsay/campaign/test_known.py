@@ -120,6 +120,7 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
         ('reason = "x"', r":1: known\[1\].signature: .*CHECKER: KIND"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
+        (ENTRY + 'faults = ["lose-power"]', r":4: known\[1\].faults: .*is now written power"),
         (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
     ],
 )
@@ -135,7 +136,9 @@ def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: st
         ("kill", ("kill", "pause"), "pause", False),
         ("power", ("power", "kill"), "kill", False),
         ("power", ("kill:all",), "power", True),
-        ("power", ("power",), "power", True),
+        ("kill:once", (), "kill", True),
+        ("kill", ("kill:terminate",), "kill:terminate", False),
+        ("partition:ring", ("partition",), "partition:bridge", False),
         ("partition", (), "partition:bridge", True),
         ("kill:all", ("kill:all", "partition"), "kill", True),
         ("kill:all", ("kill",), "kill", False),

@@ -155,9 +155,10 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         ('[[matrix]]\nworld = "live"', "1: matrix[1].seeds: is missing"),
         (
-            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["membership:replace"]\nsystem = "{STORE}"'
+            f'[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["membership:replace"]\n'
+            f'system = "{STORE}"'
             "\nnodes = 3",
-            "4: matrix[1].faults: replace: ",
+            "4: matrix[1].faults: membership:replace: ",
         ),
         (MATRIX + 'options = ["colour=red"]', "4: matrix[1].options: "),
         (MATRIX + "at_once = 0", "4: matrix[1].at_once: 0 is not between 1 and 9"),

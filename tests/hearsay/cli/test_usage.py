@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.kinds import KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
 from hearsay.workloads.catalogue import names_of_workloads
 from tests.hearsay.cli.hearsay import hearsay, hearsay_here
 from tests.processes import python
@@ -117,10 +117,11 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     listed = hearsay_here("workloads")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(names_of_workloads())
     listed = hearsay_here("faults")
-    assert [line.split()[0] for line in listed.stdout.splitlines()] == list(KINDS)
+    kinds, _, _ = listed.stdout.partition("\n\n")
+    assert re.findall(r"^\S+", kinds, re.MULTILINE) == [*KINDS, "gossip-cut", "pull-cut"]
     as_json = json.loads(hearsay_here("faults", "--json").stdout)
-    assert [fault["kind"] for fault in as_json] == list(KINDS)
-    assert [fault["kind"] for fault in as_json if not fault["faults"]] == ["clock:skew"]
+    assert [fault["kind"] for fault in as_json] == [*FAULT_KINDS, "gossip-cut", "pull-cut"]
+    assert all(fault["faults"] for fault in as_json if ":" not in fault["kind"])
 
 
 def test_a_workload_is_described_under_another_tools_name_with_that_tools_defaults() -> None:
@@ -158,17 +159,29 @@ def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
 def test_faults_that_need_more_nodes_do_not_work() -> None:
     kinds = json.loads(hearsay_here("faults", "--nodes", "1", "--json").stdout)
     why_not = {each["kind"]: each["why_not"] for each in kinds if not each["works"]}
-    assert why_not["partition"] == "needs more than 1 node"
+    assert why_not["partition"] == "needs at least 2 nodes; this run has 1"
     assert "kill" not in why_not
 
 
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:
     shown = hearsay_here("faults", "kill")
     assert "kill a random minority" in shown.stdout
+    assert re.search(r"kill:once\* .*\nkill:terminate ", shown.stdout)
+    assert "one node is killed again" in hearsay_here("faults", "kill:loop").stdout
     assert json.loads(hearsay_here("faults", "kill", "--json").stdout)["kind"] == "kill"
     unknown = hearsay_here("faults", "kil")
     assert unknown.returncode == 2
     assert "; did you mean kill? If not, choose one of " in unknown.stderr
+
+
+@pytest.mark.parametrize(
+    "command", ["faults", "run --faults", "simulate --seeds 1 --faults", "runs --fault"]
+)
+def test_an_old_name_of_a_fault_gets_the_new_one(tmp_path: Path, command: str) -> None:
+    store = () if command == "faults" else ("--store", tmp_path)
+    done = hearsay_here(*command.split(), "crash-loop", *store)
+    assert done.returncode == 2, done
+    assert "'crash-loop' is now written kill:loop" in done.stderr
 
 
 def test_no_runs_at_all_is_an_empty_list(tmp_path: Path) -> None:

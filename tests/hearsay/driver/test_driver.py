@@ -63,7 +63,7 @@ TEN_HZ = Stagger(Nanos(100 * MS), Draws(1), READS)
 
 
 def text_of(run: Run) -> str:
-    return "\n".join(event.text for event in run.events if isinstance(event, Note))
+    return "\n".join(event.words for event in run.events if isinstance(event, Note))
 
 
 def test_a_success_after_the_time_out_never_appears() -> None:

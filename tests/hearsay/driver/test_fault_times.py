@@ -45,7 +45,7 @@ def steps(run: Run) -> list[tuple[int, Effect]]:
 
 
 def misses(run: Run) -> list[str]:
-    return [one.text for one in run.events if isinstance(one, Note) and one.fault is not None]
+    return [one.words for one in run.events if isinstance(one, Note) and one.fault is not None]
 
 
 def test_fault_begins_after_the_first_matching_event_since_its_time() -> None:

@@ -30,6 +30,7 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.golden_files import GoldenFiles
+from tests.nemesis.fake_system import cuts_in
 from tests.sampling import deep_after
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
@@ -204,6 +205,7 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         kind=kind,
         nodes=(node,),
         detail=detail,
+        cuts=cuts_in(detail),
         began=began,
         ended=ended,
         evidence="",
@@ -240,6 +242,7 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
         kind="partition:isolate",
         nodes=("n0",),
         detail=cuts,
+        cuts=cuts_in(cuts),
         began=Nanos(15),
         ended=Nanos(38),
         evidence="",

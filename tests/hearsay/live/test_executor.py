@@ -175,7 +175,7 @@ async def test_every_client_that_is_opened_is_closed(tmp_path: Path) -> None:
 
 async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path: Path) -> None:
     journal, history = await campaign(tmp_path / "j", [Write("k", 1)], None)
-    notes = [event.text for event in journal.events if isinstance(event, Note)]
+    notes = [event.words for event in journal.events if isinstance(event, Note)]
     assert any("fault 0 failed" in text and "n0 is not running" in text for text in notes)
     assert not any(isinstance(event, FaultBegan) for event in journal.events)
     assert all(isinstance(op.outcome, Ok) for op in history.ops)

@@ -19,16 +19,14 @@ FAULTS = """
 [[fault]]
 at = 0.5
 lasts = 1
-kind = "impair"
+kind = "calls:drop-reply"
 target = "leader"
-what = {condition = "calls", how = "drop-reply"}
 
 [[fault]]
 at = 2
 lasts = 0.5
-kind = "impair"
+kind = "connections:half-open"
 target = "leader"
-what = {condition = "half-open"}
 
 [[fault]]
 at = 3

@@ -36,6 +36,7 @@ from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.system_under_test.names import MS, SECOND
 from tests.checker.verdicts import valid
+from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of
 
 NODES: Final = ("n0", "n1", "n2")
@@ -140,6 +141,7 @@ def _faults(scale: float) -> tuple[FaultWindow, ...]:
             kind=kind,
             nodes=nodes,
             detail=detail,
+            cuts=cuts_in(detail),
             began=Nanos(int(began * scale * SECOND)),
             ended=Nanos(int(ended * scale * SECOND)),
             evidence=evidence,

@@ -44,6 +44,7 @@ from tests.hearsay.report.synthetic import (
     two_leaders,
 )
 from tests.hearsay.report.unpacking import unpacked
+from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of
 
 
@@ -197,6 +198,7 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
             kind=kind,
             nodes=("n0",),
             detail=detail,
+            cuts=cuts_in(detail),
             began=Nanos(0),
             ended=Nanos(10),
             evidence="",
@@ -205,15 +207,15 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
     faults = [
         fault("damage:wipe", "deleted all data on the disk"),
         fault("partition:one-way", "leader; n1 -x-> n0, n2 -x-> n0"),
-        fault("slow", "slower by 300 ms: n0 <-x-> n1"),
+        fault("partition:slow", "slower by 300 ms: n0 <-x-> n1"),
         fault("kill", ""),
         fault("somebody's own", ""),
     ]
     rows = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
     assert rows == [
-        ("kills the target and deletes all its data", "disk"),
+        ("a node loses all its data", "disk"),
         ("n0 does not hear n1, n2", "cut"),
-        ("links get slower, by a latency with jitter", "other"),
+        ("the cluster is split by slow links instead of cuts", "other"),
         ("processes are killed (SIGKILL) and restarted later", "kill"),
         ("", "other"),
     ]
@@ -223,11 +225,8 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
     ("kind", "detail", "degrades"),
     [
         ("partition:isolate", "leader; n0 <-x-> n1", ""),
-        (
-            "partition:isolate",
-            "leader; slower by 3 ± 0 ms: n0 <-x-> n1, n0 <-x-> n2",
-            "slower by 3 ± 0 ms",
-        ),
+        ("partition:slow", "leader; slower by 3 ± 0 ms: n0 <-x-> n1", "partition:slow"),
+        ("partition:flapping", "", "cut in turn"),
         ("lossy", "messages lost (5%)", "lossy"),
         ("kill", "leader", ""),
     ],

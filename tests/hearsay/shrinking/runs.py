@@ -27,6 +27,7 @@ def symptom(candidate: Candidate, seen_ns: int, node: str = "n1") -> Symptom:
             kind=kind_of(one.fault),
             nodes=(node,),
             detail="",
+            leader=node,
         )
         for number, one in enumerate(candidate.steps)
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import random
 from itertools import chain
 
@@ -22,10 +23,10 @@ from hearsay.nemesis.fault import (
 )
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed
-from hearsay.nemesis.target import All, AnyNode, Leader, Named, There
+from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, There
 from hearsay.nemesis.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Move, moves
-from hearsay.shrinking.simpler_steps import simpler_faults
+from hearsay.shrinking.simpler_steps import certain, simpler_faults
 from hearsay.system_under_test.conditions import Slow
 from hearsay.system_under_test.names import NodeId
 from tests.hearsay.shrinking.runs import ns, step, symptom
@@ -59,6 +60,22 @@ def test_a_trigger_is_tried_as_it_is_and_as_a_time() -> None:
     forms = moves(failed, symptom(failed, ns(3)))[Move("keep", (0,))]
     assert forms[0].steps == (replace(waiting, when=Restarts(within_ns=ns(2))),)
     assert forms[-1].steps == (step(1, 1, Kill(N1)),)
+
+
+@pytest.mark.parametrize(("leader", "target"), [("n1", Leader()), ("n2", N1), (None, N1)])
+def test_a_node_that_stood_in_for_the_leader_is_named(leader: str | None, target: Target) -> None:
+    failed = run_of(step(1, 1, Kill(Leader())))
+    seen = symptom(failed, ns(3))
+    began = {0: replace(seen.began[0], leader=leader)}
+    forms = moves(failed, dataclasses.replace(seen, began=began))[Move("keep", (0,))]
+    assert forms[0].steps[0].fault == Kill(target)
+
+
+def test_a_one_way_cut_is_named_by_the_links_that_it_hit() -> None:
+    failed = run_of(step(1, 1, OneWay(Leader(), All())))
+    began = replace(symptom(failed, ns(3)).began[0], cuts=(("n1", "n0"), ("n1", "n2")))
+    (named,) = certain(failed.steps, {0: began})
+    assert named.fault == OneWay(N1, Named((NODES[0], NODES[2])))
 
 
 def test_a_fault_on_a_dropped_node_gets_another() -> None:

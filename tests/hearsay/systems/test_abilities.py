@@ -11,11 +11,12 @@ import pytest
 from hearsay import Node, System, fault
 from hearsay.driver.planning import left_out
 from hearsay.errors import BadInput
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Custom, FlipBit, Kill, kind_of
-from hearsay.nemesis.kinds import KINDS, faults_of
+from hearsay.nemesis.kinds import faults_of
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.runs.options import RunOptions
@@ -50,13 +51,13 @@ class Store(Base):
 
 
 def faults(made: System, kind: str) -> set[str]:
-    return set(map(kind_of, faults_of(catalogue_of(made).variants(kind, THREE))))
+    return set(map(kind_of, faults_of(catalogue_of(made).forms(kind, THREE))))
 
 
 @pytest.mark.parametrize(
     ("methods", "kind", "expected"),
     [
-        ("command", "kill:all", "kill terminate pause"),
+        ("command", "kill:all", "kill kill:terminate pause"),
         ("address kill start", "kill:all", "kill"),
         ("address pause resume", "kill:rolling", "pause"),
         ("command add_node remove_node", "membership", "membership:remove"),
@@ -153,8 +154,7 @@ def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
 @pytest.mark.parametrize(
     ("name", "target", "said"),
     [
-        ("kill:restart", "any", "has this name"),
-        ("flip_bit", "any", "has this name"),
+        ("power", "any", "has this name"),
         ("all", "any", "has this name"),
         ("setup", "any", "has this name"),
         ("compact", "boss", "target: 'boss' is not one of leader"),
@@ -168,11 +168,10 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
 
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
-    assert catalogue.suffered() == STOCK.suffered()
-    assert catalogue.routine() == tuple(
-        kind for kind in KINDS if kind not in ("damage", "clock:skew")
-    )
-    assert list(catalogue.left_out(node_names(5)).values()) == [["clock:skew"]]
+    assert catalogue.routine() == SIMULATED.routine()
+    assert catalogue.suffered().keys() == SIMULATED.suffered().keys() > {"gossip-cut", "pull-cut"}
+    assert catalogue.left_out(node_names(5)) == {}
+    assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 
 
 def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
@@ -186,10 +185,10 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
 
     monkeypatch.setattr(abilities, "_means", lambda *_: {Skewable: Means("magic", obstacle)})
     catalogue = catalogue_of(Store())
-    catalogue.variants("kill", THREE)
+    catalogue.forms("kill", THREE)
     assert not tried
-    with pytest.raises(ImpossiblePlan, match=r"skew: the kernel refuses \(ask"):
-        catalogue.variants("clock:skew", THREE)
+    with pytest.raises(ImpossiblePlan, match=r"clock:skew: the kernel refuses \(ask"):
+        catalogue.forms("clock:skew", THREE)
     written = '[[fault]]\nat = 1\nkind = "clock:bump"\ntarget = "any"\noffset = "1 s"'
     with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
@@ -201,8 +200,9 @@ def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(abilities, "SUPERVISOR", Means("magic", lambda _: "no magic here"))
     with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
         faults(system(command=method), "disk")
-    (line,) = catalogue_of(system(command=method, tolerates_damage=True)).missing("disk", THREE)
-    assert line == "disk:slow, disk:full, disk:fail-sync, disk:read-only: no magic here"
+    assert catalogue_of(system(command=method)).missing("kill:all", THREE) == [
+        "power: no magic here"
+    ]
 
 
 def test_a_run_says_what_its_kinds_leave_out() -> None:
@@ -214,7 +214,7 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
     assert left_out(RunOptions(seed=1, system="etcd", faults=("kill",))) == []
 
 
-def test_all_and_disk_damage_only_a_system_that_tolerates_it() -> None:
+def test_all_damages_only_a_system_that_tolerates_it() -> None:
     frail, sturdy = system(command=method), system(command=method, tolerates_damage=True)
     five = {
         "damage:flip-bit",

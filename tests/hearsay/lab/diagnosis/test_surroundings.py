@@ -22,6 +22,7 @@ from hearsay.histories.op import SECOND, Nanos
 from hearsay.judging.faults_around import faults_of
 from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
 from tests.checker.raft.scripts import booted
+from tests.nemesis.fake_system import cuts_in
 
 
 def fault(kind: str, node: str, detail: str = "") -> FaultWindow:
@@ -30,6 +31,7 @@ def fault(kind: str, node: str, detail: str = "") -> FaultWindow:
         kind=kind,
         nodes=(node,),
         detail=detail,
+        cuts=cuts_in(detail),
         began=Nanos(2 * SECOND),
         ended=Nanos(4 * SECOND),
         evidence="",

@@ -44,7 +44,8 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_nodes,
 )
 from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
-from hearsay.nemesis.fault import Impair, Isolate, Kill, Pause
+from hearsay.nemesis.fault import Isolate, Kill, Pause
+from hearsay.nemesis.faults.network import DropReplies
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named, There
@@ -52,7 +53,7 @@ from hearsay.nemesis.trigger import Leads, Restarts
 from hearsay.runs.options import RunOptions
 from hearsay.shrinking.simpler_steps import simpler_faults, without_triggers
 from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind, Slow
+from hearsay.system_under_test.conditions import Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import MS, SECOND, NodeId
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
@@ -274,7 +275,7 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
 
 
 def test_a_fault_keeps_its_manner() -> None:
-    seldom = Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY, probability=0.1))
+    seldom = DropReplies(All(), probability=0.1)
     slowed = Isolate(Leader(), how=Slow(names.Nanos(5)))
     assert [*simpler_faults(seldom), *simpler_faults(slowed)] == []
 

@@ -13,9 +13,10 @@ from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import CALLS_WANTED, draw_plan
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import read_plan, simulate
-from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.faults.membership import MembershipFault
+from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
@@ -70,7 +71,9 @@ def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
 def test_seeds_switch_features_off_as_well_as_on() -> None:
     plans = [draw_plan(seed, {}) for seed in range(200)]
     assert {plan.options.nodes for plan in plans} == {3, 4, 5, 6, 7}
-    assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4, len(STOCK.routine())}
+    assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4}
+    everything = {*SIMULATED.routine()} - {"calls"} | {*variants_of("calls")}
+    assert everything in [{*plan.options.faults} for plan in plans]
     assert {"snapshot_entries_max" in plan.world.node for plan in plans} == {True, False}
     assert {plan.world.network.weather.is_fair for plan in plans} == {True, False}
 
