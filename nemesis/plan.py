@@ -94,7 +94,7 @@ def plan(
         raise ImpossiblePlan(f"--at-events has no event to wait for: {catalogue.unseen[Leads]}")
     pace = pace or Pace()
     # Seeds keep their schedules only as long as this order stays.
-    ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind))
+    ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
     forms = [catalogue.forms(kind, nodes) for kind in ordered]
     steps: list[Timed] = []
     for _ in range(at_once if forms else 0):
