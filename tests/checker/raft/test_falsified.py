@@ -22,7 +22,9 @@ from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 GOOD: Final = Campaign(
-    nodes=3, faults=("membership", "partition", "crash", "disk", "kill:terminate"), node=COMPACTING
+    nodes=3,
+    faults=("membership", "partition", "crash", "disk", "damage", "kill:terminate"),
+    node=COMPACTING,
 )
 SEEDS: Final = (0, 2, 6, 7)
 PLACES: Final = 2

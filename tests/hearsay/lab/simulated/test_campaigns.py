@@ -34,7 +34,7 @@ ATTACKED: Final = Campaign(faults=("partition", "kill", "crash", "lossy"))
 PARTITIONED: Final = Campaign(nodes=3, faults=("partition",))
 CRASHING: Final = Campaign(nodes=3, faults=("kill", "crash"))
 REPEATING: Final = Campaign(nodes=3, faults=("lossy",))
-WIPED: Final = Campaign(nodes=3, faults=("disk", "crash"), node=COMPACTING)
+WIPED: Final = Campaign(nodes=3, faults=("disk", "damage", "crash"), node=COMPACTING)
 OUTDATED: Final = Campaign(
     nodes=3, faults=("lossy",), node={**COMPACTING, "snapshot_entries_max": 1, "log_keep": 0}
 )
