@@ -26,7 +26,7 @@ GOOD: Final = Campaign(
     faults=("membership", "partition", "crash", "disk", "damage", "kill:terminate"),
     node=COMPACTING,
 )
-SEEDS: Final = (0, 2, 6, 7)
+SEEDS: Final = (0, 2, 6, 7, 8)
 PLACES: Final = 2
 """The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
 PAGE: Final = Path(__file__).parents[3] / "docs" / "protocol.md"

@@ -154,5 +154,5 @@ def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem
 def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:
     assert live_options(1, {"nodes": 1}).faults == ("kill", "pause")
     assert live_options(1, {"nodes": 3}).faults == RunOptions(seed=1).faults
-    with pytest.raises(BadInput, match="--faults: partition needs at least 2 nodes"):
+    with pytest.raises(BadInput, match="--faults: partition: needs at least 2 nodes"):
         live_options(1, {"nodes": 1, "faults": ("partition",)})
