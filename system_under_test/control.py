@@ -82,7 +82,7 @@ a part of a kind that the system chooses at random.
 """
 
 
-Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate-file", "restore-file"]
+Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate", "restore"]
 
 
 class Moment(Enum):

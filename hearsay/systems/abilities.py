@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
 from hearsay.errors import BadInput
-from hearsay.histories.cluster.fault_effects import EFFECTS
 from hearsay.mistakes import defined_at
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import (
@@ -16,16 +16,11 @@ from hearsay.nemesis.fault import (
     Custom,
     Fault,
     FlappingPrimary,
-    FlipBit,
     HealAll,
-    RestoreFile,
-    TruncateFile,
-    ZeroBlock,
 )
 from hearsay.nemesis.faults.base import LinkFault
-from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
-from hearsay.nemesis.kinds import CRASHES_AT_CALLS, FAULT_KINDS, FaultKind, FaultSeries, Variant
+from hearsay.nemesis.kinds import FAULT_KINDS, FaultKind, FaultSeries, Form, always
 from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
@@ -46,7 +41,7 @@ _ON_REQUEST: Final = frozenset(
 )
 """Hearsay's means for these damage files blindly, or change how a program runs."""
 
-_TAKEN: Final = frozenset({*FAULT_KINDS, *EFFECTS, ALL, "none", "impair", "custom", "heal-all"})
+_TAKEN: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
 
@@ -67,12 +62,6 @@ class Means:
 SUPERVISOR: Final = Means("a supervisor of system calls", trial.obstacle)
 _METHODS: Final = Means("the system's methods")
 
-_DAMAGES: Final[Mapping[type, str]] = {
-    FlipBit: "flip-bit",
-    ZeroBlock: "zero-block",
-    TruncateFile: "truncate",
-    RestoreFile: "restore",
-}
 _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
 
@@ -102,16 +91,16 @@ def catalogue_of(system: System) -> Catalogue:
         if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
             # Nodes that run elsewhere seldom talk to each other through the proxies.
             return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
-        if is_damage(fault) and not tolerates(fault):
-            return False
         return _ON_REQUEST.isdisjoint(_needs(fault))
 
     def tolerates(fault: Fault) -> bool:
-        return _DAMAGES.get(type(fault), "wipe") in system.files.tolerated
+        return getattr(fault, "how", "wipe") in system.files.tolerated
 
     methods = fault_methods(system)
     own = {name: _kind(name, each) for name, each in methods.items()}
-    own["crash"] = CRASHES_AT_CALLS
+    # A class attribute can declare a kind that is made of stock faults.
+    for name, member in inspect.getmembers(type(system), lambda it: isinstance(it, FaultKind)):
+        own[name.replace("_", "-")] = member
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **own},
         roles=tuple(system.roles),
@@ -197,7 +186,7 @@ def _needs(fault: Fault) -> tuple[object, ...]:
 
 def _kind(name: str, method: FaultMethod) -> FaultKind:
     fault = Custom(parse_target(method.target), name)
-    variant: Variant = fault
+    form: Form = fault
     if not method.holds:
-        variant = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
-    return FaultKind(method.summary or "a fault of the system's own", lambda _: (variant,))
+        form = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
+    return FaultKind(method.summary or "a fault of the system's own", always(form))

@@ -10,21 +10,19 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.nemesis.fault import FlappingPrimary
 from hearsay.nemesis.faults.network import Imposed
-from hearsay.nemesis.kinds import KINDS, faults_of, variants_of
+from hearsay.nemesis.kinds import faults_of, is_usual
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from tests.nemesis.fake_system import node_names
 
 ON_LINKS = [
     kind
-    for kind in KINDS
-    if any(
-        isinstance(fault, Imposed | FlappingPrimary)
-        for fault in faults_of(variants_of(kind, node_names(5)))
-    )
+    for kind, forms in SIMULATED.suffered().items()
+    if (not is_usual(kind) or kind.startswith("calls:"))
+    and any(isinstance(fault, Imposed | FlappingPrimary) for fault in faults_of(forms))
 ]
 
 
@@ -37,6 +35,6 @@ def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> 
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]
     assert len(began) == len(ended) >= 2
     # The evidence counts what was lost, and a slow link loses nothing.
-    if kind not in {"latency", "slow-partition"}:
+    if kind not in {"slow:random", "partition:slow"}:
         assert any(re.search(r"[1-9]", evidence) for evidence in ended), ended
     assert isinstance(simulated.verdict(Budget()), Valid)

@@ -57,7 +57,7 @@ class Tickets(Workload):
         assert not self.breaks
 
 class Dispenser(System):
-    default_nodes = 1
+    defaults = Defaults(nodes=1)
     workloads = (Tickets(), "log", "lin-kv")
     answer: str = "Ok((1,))"
 

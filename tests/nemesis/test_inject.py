@@ -12,7 +12,6 @@ from hearsay.nemesis.fault import (
     FlappingPrimary,
     Halves,
     HealAll,
-    Impair,
     Isolate,
     Kill,
     LeaderSide,
@@ -29,18 +28,21 @@ from hearsay.nemesis.fault import (
     TransferLeadership,
     kind_of,
 )
+from hearsay.nemesis.faults.network import (
+    DropReplies,
+    DuplicateCalls,
+    HalfOpenConnections,
+)
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from hearsay.system_under_test.conditions import (
     Condition,
-    HalfOpen,
     Lossy,
     Refusing,
     RpcFault,
     RpcFaultKind,
     Slow,
-    name_of,
 )
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.names import Nanos, NodeId
@@ -59,8 +61,8 @@ REVERSIBLE: tuple[Fault, ...] = (
     FlappingPrimary(Nanos(5)),
     Isolate(Leader(), how=Slow(Nanos(5))),
     LossyLinks(All(), loss=0.5),
-    Impair(Leader(), HalfOpen()),
-    Impair(All(), RpcFault(RpcFaultKind.DROP_REPLY)),
+    HalfOpenConnections(Leader()),
+    DropReplies(All()),
     Shun(Minority()),
     Sieve(0.5),
     RemoveNode(Minority()),
@@ -114,10 +116,11 @@ async def test_isolating_the_leader_cuts_its_links_to_nodes_but_not_to_clients()
     assert not any(CLIENTS in (link.source, link.target) for link in system.cuts)
     assert injected == Injected(
         fault=Isolate(Leader()),
-        kind="isolate",
+        kind="partition:isolate",
         nodes=(NodeId("n1"),),
         detail="leader; n0 <-x-> n1, n1 <-x-> n2",
         links=system.cuts,
+        leader=NodeId("n1"),
     )
     assert await undo(injected, Parts.of(system)) == Evidence(
         "dropped 812 bytes on 4 links", effect=True
@@ -265,7 +268,7 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
     how = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
     injected = await inject(Isolate(Leader(), how=how), Parts.of(system), rng())
     cut_off = partition.isolate(system.nodes, [NodeId("n1")])
-    assert injected.kind == "drop-request"
+    assert injected.kind == "calls:drop-request"
     assert dict(system.imposed) == dict.fromkeys(cut_off, how)
     lost = "HeartbeatRPC calls never arrive"
     assert injected.detail == f"leader; {lost}: n0 <-x-> n1, n1 <-x-> n2"
@@ -290,9 +293,14 @@ async def test_imposed_condition_meets_clients_unless_it_repeats_requests(
     condition: Condition, of_clients: bool
 ) -> None:
     system = FakeSystem(leader="n1")
-    injected = await inject(Impair(Leader(), condition), Parts.of(system), rng())
+    injected = await inject(Isolate(Leader(), clients=True, how=condition), Parts.of(system), rng())
     assert any(CLIENTS in (link.source, link.target) for link in injected.links) == of_clients
-    assert injected.kind == name_of(condition)
+
+
+@pytest.mark.parametrize("fault", [DropReplies(Leader()), DuplicateCalls(Leader())], ids=kind_of)
+async def test_only_calls_that_are_not_repeated_are_hit_on_clients_links(fault: Fault) -> None:
+    injected = await inject(fault, Parts.of(FakeSystem(leader="n1")), rng())
+    assert (Link(CLIENTS, "n1") in injected.links) == isinstance(fault, DropReplies)
 
 
 async def test_a_reset_breaks_all_connections_of_a_node_once() -> None:

@@ -10,9 +10,10 @@ from hypothesis import strategies as st
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, Isolate, Kill, MajoritiesRing, Pause, Terminate, kind_of
-from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, variants_of
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named
+from hearsay.old_names import OLD_FAULTS
 from hearsay.system_under_test.names import SECOND, Nanos
 from tests.nemesis.fake_system import node_names
 
@@ -42,7 +43,7 @@ def test_thirty_seconds_hold_six_faults_of_differing_kinds(seed: int) -> None:
 @settings(deadline=None)
 @given(
     st.integers(),
-    st.frozensets(st.sampled_from(list(STOCK.suffered()))),
+    st.frozensets(st.sampled_from(list(STOCK.suffered(node_names(2))))),
     st.integers(2, 9),
     st.integers(1, 300 * SECOND),
 )
@@ -55,7 +56,7 @@ def test_any_plan_is_lawful_and_ends_in_time(
     assert not any(
         isinstance(s.fault, ON_NODES) and isinstance(s.fault.target, All)
         for s in schedule.steps
-        if "outage" not in kinds
+        if "kill:all" not in kinds
     )
 
 
@@ -77,10 +78,17 @@ def test_a_long_run_meets_every_variant_of_a_kind() -> None:
         schedule = plan(random.Random(0), ["partition"], node_names(count), Nanos(200 * SECOND))
         return {kind_of(step.fault) for step in schedule.steps} - {"heal-all"}
 
-    three = {"isolate", "halves", "bridge", "one-way", "shun", "sieve"}
-    assert kinds(5) == {*three, "majorities-ring"}
+    three = {
+        "partition:isolate",
+        "partition:halves",
+        "partition:bridge",
+        "partition:one-way",
+        "partition:shun",
+        "partition:sieve",
+    }
+    assert kinds(5) == {*three, "partition:ring"}
     assert kinds(3) == three
-    assert kinds(2) == {"isolate", "one-way"}
+    assert kinds(2) == {"partition:isolate", "partition:one-way"}
     assert MajoritiesRing not in {
         type(step.fault)
         for step in plan(random.Random(0), ["partition"], THREE, Nanos(500 * SECOND)).steps
@@ -98,21 +106,24 @@ def test_no_kinds_means_no_faults() -> None:
     assert isinstance(only.fault, HealAll)
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_every_kind_has_a_line_of_its_own_and_different_variants(kind: str) -> None:
-    for count in (3, 5):
-        variants = variants_of(kind, node_names(count))
-        assert len(set(map(repr, variants))) == len(variants) > 0
+@pytest.mark.parametrize("kind", FAULT_KINDS)
+def test_every_kind_has_a_line_of_its_own_and_different_forms(kind: str) -> None:
+    for count in (4 if kind == "partition:ring" else 3, 5):
+        forms = forms_of(kind, node_names(count), FAULT_KINDS)
+        assert len(set(map(repr, forms))) == len(forms) > 0
     assert FAULT_KINDS[kind].summary
 
 
 def test_a_single_fault_may_be_asked_for_by_its_name() -> None:
-    schedule = plan(random.Random(0), ["flip-bit", "isolate"], THREE, HALF_MINUTE)
-    assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {"flip-bit", "isolate"}
+    schedule = plan(random.Random(0), ["damage:flip-bit", "partition:isolate"], THREE, HALF_MINUTE)
+    assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {
+        "damage:flip-bit",
+        "partition:isolate",
+    }
 
 
 def test_a_series_goes_on_for_its_window_and_hits_each_node_in_its_turn() -> None:
-    schedule = plan(random.Random(0), ["rolling"], node_names(5), HALF_MINUTE)
+    schedule = plan(random.Random(0), ["kill:rolling"], node_names(5), HALF_MINUTE)
     rounds = [step for step in schedule.steps[:-1] if isinstance(step.fault, Terminate)]
     assert [step.fault for step in rounds][:5] == [Terminate(Named((n,))) for n in node_names(5)]
     for step, following in pairwise(schedule.steps):
@@ -132,12 +143,57 @@ def test_faults_overlap_when_asked(seed: int, at_once: int) -> None:
 
 
 def test_an_unknown_kind_is_refused_with_those_known() -> None:
-    with pytest.raises(ImpossiblePlan, match="'comet' is not one of partition, kill, pause, slow"):
+    with pytest.raises(ImpossiblePlan, match="'comet' is not one of partition, slow, lossy, "):
         plan(random.Random(0), ["comet"], THREE, HALF_MINUTE)
 
 
+def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
+    usual = {
+        kind: " ".join(name.partition(":")[2] for name in filter(is_usual, variants_of(kind)))
+        for kind in KINDS
+    }
+    assert usual == {
+        "partition": "isolate one-way halves bridge ring shun sieve",
+        "slow": "uniform",
+        "lossy": "",
+        "connections": "reset",
+        "calls": "drop-request drop-reply duplicate delay reorder fail",
+        "kill": "once",
+        "pause": "",
+        "crash": "at-call",
+        "power": "",
+        "disk": "full slow read-only fail-sync",
+        "damage": "flip-bit zero-block truncate restore wipe",
+        "clock": "bump rate",
+        "membership": "remove transfer",
+    }
+
+
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [
+        ("outage", "'outage' is now written kill:all"),
+        ("kill:lop", "did you mean kill:loop. If not, choose one of kill:once, kill:terminate"),
+        ("partition:ring", "partition:ring: needs at least 4 nodes; this run has 3"),
+        ("gossip-cut", "is not one of partition"),
+    ],
+)
+def test_a_wrong_variant_is_refused_with_advice(name: str, said: str) -> None:
+    with pytest.raises(ImpossiblePlan, match=said):
+        plan(random.Random(0), [name], THREE, HALF_MINUTE)
+
+
+def test_old_names_are_gone_and_their_new_ones_exist() -> None:
+    assert OLD_FAULTS.keys().isdisjoint(FAULT_KINDS)
+    assert {new for old, new in OLD_FAULTS.items() if old != "impair"} <= FAULT_KINDS.keys()
+
+
+def test_no_stock_fault_names_an_rpc() -> None:
+    assert "RPC'" not in repr([forms_of(name, node_names(5), FAULT_KINDS) for name in FAULT_KINDS])
+
+
 def test_one_node_cannot_be_partitioned() -> None:
-    with pytest.raises(ImpossiblePlan, match="partition needs at least 2 nodes; this run has 1"):
+    with pytest.raises(ImpossiblePlan, match="partition: needs at least 2 nodes; this run has 1"):
         plan(random.Random(0), ["partition"], node_names(1), HALF_MINUTE)
 
 

@@ -19,6 +19,7 @@ from hearsay.lab.cluster.control import Control
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
+from hearsay.lab.own_faults import GOSSIP_CUT, PULL_CUT
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.system_table import BUILT_IN, SYSTEMS
@@ -87,6 +88,8 @@ class GossipRaft(Replicated, Reconfigurable):
         smart=True, never_blocks=True, grace_ms=GRACE_MS, interleaves_transactions=False
     )
     campaign = Campaign(nodes=(5, 1))
+    gossip_cut = GOSSIP_CUT
+    pull_cut = PULL_CUT
 
     bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
     reads: Consistency = option(Consistency.LINEARIZABLE, "how reads are served; --reads sets it")
@@ -96,8 +99,9 @@ class GossipRaft(Replicated, Reconfigurable):
         self._options = options
         self._policy = replace(policy_of(clients_of(options)), retries=self.retries)
         self._connections: Connections | None = None
-        # The fault "crowd" needs many connections to refuse.
-        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and "crowd" not in options.faults
+        # The fault "connections:limit" needs many connections to refuse.
+        is_limited = "connections:limit" in options.faults
+        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
         self._redirects = Redirects() if self._shares else None
         self._closing = AsyncExitStack()
         return self

@@ -1,7 +1,7 @@
 """etcd's leases, each of which must end when its time is over, and not before.
 
 Clients take leases that nobody renews, and list those that are alive.  To see leases outlast their
-time in etcd 3.4, run with --faults wall-clock.
+time in etcd 3.4, run with --faults clock:skew.
 """
 
 from collections.abc import Iterator
@@ -103,7 +103,9 @@ class EtcdLease(etcd.Etcd):
     workloads = (Leases(),)
     defaults = Defaults(nodes=1)
     # No lease survives a monotonic clock that runs at another rate.
-    campaign = replace(etcd.Etcd.campaign, nodes=(1, 3), tolerates=lambda kind: kind != "clock")
+    campaign = replace(
+        etcd.Etcd.campaign, nodes=(1, 3), tolerates=lambda kind: kind != "clock:rate"
+    )
 
     def connect(self, node: Node) -> Client:
         return Client(node)

@@ -179,9 +179,7 @@ class Maelstrom(System):
         },
     )
     # Nodes store nothing.
-    campaign = Campaign(
-        nodes=(5,), tolerates=lambda kind: kind in ("partition", "flapping", "slow", "latency")
-    )
+    campaign = Campaign(nodes=(5,), tolerates=lambda kind: kind.startswith(("partition", "slow")))
     # Other errors are indeterminate.
     clients = Clients(refusals=(1, 10, 11, 12, 14, 20, 21, 22, 30))
 

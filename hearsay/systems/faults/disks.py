@@ -285,9 +285,9 @@ class Disks(Attachment):
                     damage = partial(files.flip_bit, self._rng, glob)
                 case "zero-block":
                     damage = partial(files.zero_block, self._rng, glob)
-                case "truncate-file":
+                case "truncate":
                     damage = partial(files.truncate, self._rng, glob)
-                case "restore-file":
+                case "restore":
                     copies = await asyncio.to_thread(files.copy, Path(folder), glob)
                     await pause(OLDER_S)
                     damage = partial(files.restore, copies, glob)

@@ -169,7 +169,8 @@ class Campaign:
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
         nodes: The numbers of nodes beside the default; shrinking tries them, too.
         tolerates: Returns whether the promise holds under a kind of fault.  For a system that never
-            syncs it is ``lambda kind: kind != "power"``.
+            syncs it is ``lambda kind: kind != "power"``.  It is asked about a fault's kind
+            ("clock") and about its variant ("clock:rate").
     """
 
     variants: Mapping[str, Sequence[object]] = field(default_factory=dict)

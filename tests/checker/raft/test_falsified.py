@@ -22,9 +22,11 @@ from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 GOOD: Final = Campaign(
-    nodes=3, faults=("membership", "partition", "crash", "disk", "terminate"), node=COMPACTING
+    nodes=3,
+    faults=("membership", "partition", "crash", "disk", "damage", "kill:terminate"),
+    node=COMPACTING,
 )
-SEEDS: Final = (0, 2, 6, 7)
+SEEDS: Final = (0, 2, 6, 7, 8)
 PLACES: Final = 2
 """The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
 PAGE: Final = Path(__file__).parents[3] / "docs" / "protocol.md"

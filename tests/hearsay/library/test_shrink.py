@@ -179,10 +179,10 @@ def test_another_signature_is_no_failure(
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [
-        ("campaign = Campaign(nodes=(2,))", LosePower(All()), {"lose-power", "kill"}, {1, 2, 3}),
-        ("campaign = Campaign(tolerates='kill'.__ne__)", LosePower(All()), {"lose-power"}, {1, 3}),
-        ("defaults = Defaults(nodes=3)", FlipBit(AnyNode()), {"flip-bit", "kill"}, {3}),
-        ("defaults = Defaults(nodes=3)", LosePower(All()), {"lose-power", "kill"}, {3}),
+        ("campaign = Campaign(nodes=(2,))", LosePower(All()), {"power", "kill"}, {1, 2, 3}),
+        ("campaign = Campaign(tolerates='kill'.__ne__)", LosePower(All()), {"power"}, {1, 3}),
+        ("defaults = Defaults(nodes=3)", FlipBit(AnyNode()), {"damage:flip-bit", "kill"}, {3}),
+        ("defaults = Defaults(nodes=3)", LosePower(All()), {"power", "kill"}, {3}),
     ],
 )
 def test_trials_have_only_faults_and_sizes_that_the_system_declares(

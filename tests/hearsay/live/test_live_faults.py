@@ -151,9 +151,9 @@ ENDING = (
     (FailSync(Follower()), "Input/output error"),
 )
 FOUND = {
-    "tear-log": "cut an unfinished record off",
-    "flip-bit": "fetching the data",
-    "zero-block": "fetching the data",
+    "crash:torn": "cut an unfinished record off",
+    "damage:flip-bit": "fetching the data",
+    "damage:zero-block": "fetching the data",
 }
 
 

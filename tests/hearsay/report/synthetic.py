@@ -36,6 +36,7 @@ from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.system_under_test.names import MS, SECOND
 from tests.checker.verdicts import valid
+from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of
 
 NODES: Final = ("n0", "n1", "n2")
@@ -52,8 +53,8 @@ FAULTS: Final = (
     ),
     ("kill", ("n2",), "SIGKILL, restarted", 9.5, 11.0, "process 8120 gone, back after 1.5 s"),
     ("pause", ("n1",), "SIGSTOP", 13.0, 15.5, "stopped for 2.5 s"),
-    ("halves", ("n0", "n1"), "n0 <-x-> n2, n1 <-x-> n2", 18.0, 21.0, "dropped 812 bytes"),
-    ("one-way", ("n1", "n2"), "n1 -x-> n2", 20.2, 23.5, "dropped 20,480 bytes on 1 link"),
+    ("partition:halves", ("n0", "n1"), "n0 <-x-> n2, n1 <-x-> n2", 18.0, 21.0, "dropped 812 bytes"),
+    ("partition:one-way", ("n1", "n2"), "n1 -x-> n2", 20.2, 23.5, "dropped 20,480 bytes on 1 link"),
 )
 STALLS: Final = ((4.0, 5.3), (13.0, 14.1), (18.0, 18.9))
 """Intervals in seconds in which no client is served, as after the loss of a leader."""
@@ -140,6 +141,7 @@ def _faults(scale: float) -> tuple[FaultWindow, ...]:
             kind=kind,
             nodes=nodes,
             detail=detail,
+            cuts=cuts_in(detail),
             began=Nanos(int(began * scale * SECOND)),
             ended=Nanos(int(ended * scale * SECOND)),
             evidence=evidence,

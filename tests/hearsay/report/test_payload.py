@@ -44,6 +44,7 @@ from tests.hearsay.report.synthetic import (
     two_leaders,
 )
 from tests.hearsay.report.unpacking import unpacked
+from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of
 
 
@@ -197,23 +198,24 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
             kind=kind,
             nodes=("n0",),
             detail=detail,
+            cuts=cuts_in(detail),
             began=Nanos(0),
             ended=Nanos(10),
             evidence="",
         )
 
     faults = [
-        fault("lose-disk", "deleted all data on the disk"),
-        fault("one-way", "leader; n1 -x-> n0, n2 -x-> n0"),
-        fault("slow", "slower by 300 ms: n0 <-x-> n1"),
+        fault("damage:wipe", "deleted all data on the disk"),
+        fault("partition:one-way", "leader; n1 -x-> n0, n2 -x-> n0"),
+        fault("partition:slow", "slower by 300 ms: n0 <-x-> n1"),
         fault("kill", ""),
         fault("somebody's own", ""),
     ]
     rows = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
     assert rows == [
-        ("kills the target and deletes all its data", "disk"),
+        ("a node loses all its data", "disk"),
         ("n0 does not hear n1, n2", "cut"),
-        ("links get slower, by a latency with jitter", "other"),
+        ("the cluster is split by slow links instead of cuts", "other"),
         ("processes are killed (SIGKILL) and restarted later", "kill"),
         ("", "other"),
     ]
@@ -222,8 +224,9 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
 @pytest.mark.parametrize(
     ("kind", "detail", "degrades"),
     [
-        ("isolate", "leader; n0 <-x-> n1", ""),
-        ("isolate", "leader; slower by 3 ± 0 ms: n0 <-x-> n1, n0 <-x-> n2", "slower by 3 ± 0 ms"),
+        ("partition:isolate", "leader; n0 <-x-> n1", ""),
+        ("partition:slow", "leader; slower by 3 ± 0 ms: n0 <-x-> n1", "partition:slow"),
+        ("partition:flapping", "", "cut in turn"),
         ("lossy", "messages lost (5%)", "lossy"),
         ("kill", "leader", ""),
     ],
