@@ -23,7 +23,7 @@ from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.garbage_collection import collect_seldom
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
-from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

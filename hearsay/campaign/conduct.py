@@ -7,6 +7,7 @@ record counts.  When a campaign is resumed, the items without a record are perfo
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from operator import attrgetter
@@ -143,7 +144,8 @@ class Conductor:
         self._before = max(last, self.findings.seconds / workers.count)
         self._overheads: list[float] = []
         """The seconds that each drawn run took beyond what was expected."""
-        self._skipped = False
+        self._ending = Ending.COMPLETE
+        self._failed = sum(ran.has_failed for ran in self.findings.ran.values())
         self._urgent_signatures: set[str] = set()
         self._slowest = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
@@ -179,7 +181,7 @@ class Conductor:
                 self._do("examining failures", self._in_time(items), len(items))
         except KeyboardInterrupt:
             return Ending.INTERRUPTED
-        return Ending.BUDGET_SPENT if self._skipped else Ending.COMPLETE
+        return self._ending
 
     def groups(self) -> list[Group]:
         return group_findings(self.findings)
@@ -195,6 +197,7 @@ class Conductor:
             if self.findings.add(record):
                 self._directory.append(record)
                 self._time(record)
+                self._failed += isinstance(record, Ran) and record.has_failed
                 self._watcher.saw(record)
                 if (
                     isinstance(record, Ran)
@@ -230,11 +233,14 @@ class Conductor:
         """
         required = required_of(self.tasks)
         for task in waiting:
+            if self._failed >= (self.spec.budget.failures or math.inf):
+                self._ending = Ending.ENOUGH_FAILURES
+                return
             is_required = task.number in required
             if is_required or self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
             elif not task.is_drawn:  # More are drawn than can be made.
-                self._skipped = True
+                self._ending = Ending.BUDGET_SPENT
 
     def _urgent(self) -> Item | None:
         """Return a shrinking that cannot wait for the last runs, since its time has begun."""
@@ -265,7 +271,7 @@ class Conductor:
         limit = self.spec.budget.seconds
         for item in items:
             if not self._fits(self._expected(item)):
-                self._skipped = True
+                self._ending = Ending.BUDGET_SPENT
             elif isinstance(item, Shrink) and limit is not None:
                 yield msgspec.structs.replace(item, seconds=limit - self.seconds - CONCLUDING_S)
             else:

@@ -20,6 +20,7 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         shrink_seconds: Time for shrinking one failure; CPU time in the simulator.
         groups: At most this many failures are shrunk.
         reruns: Repetitions of a failed live run, to see how often it fails.
+        failures: No run begins after this many have failed.
     """
 
     seconds: float | None = None
@@ -28,6 +29,7 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     shrink_seconds: float = 60.0
     groups: int = 20
     reruns: int = 3
+    failures: int | None = None
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):

@@ -19,7 +19,7 @@ from hearsay.campaign.drawing import Choices, draw, typed_options
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure, read_known
 from hearsay.campaign.simulator import simulator_for
-from hearsay.campaign.task import Task
+from hearsay.campaign.task import RANDOM, Task
 from hearsay.errors import BadInput
 from hearsay.histories.misfit import Field
 from hearsay.limits import LIMITS, not_a_bug, seeds_of
@@ -80,11 +80,13 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
         draw: Draw the options that a live run leaves open; simulated runs always do.
+        explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
         seeds: "7", "1..4", or {fresh = N} for N new seeds in each campaign.
     """
 
     world: Literal["live", "simulated"]
     draw: bool = False
+    explore: str = RANDOM
     seeds: str | Fresh
 
 
@@ -127,14 +129,10 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     )
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)
-    systems = set()
+    systems = set[str]()
     for number, matrix in enumerate(spec.matrix):
         try:
-            for choices in _choices(matrix):
-                systems.add(choices.fixed.get("system", BUILT_IN))
-            for given in () if _draws(matrix) else combinations(matrix):
-                systems.add(given.get("system", BUILT_IN))
-                check_task(Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)))
+            systems |= check_matrix(matrix)
         except BadInput as error:
             option, _, problem = str(error).removeprefix("--").partition(": ")
             names = {one.name: name for one, name, _ in _lists(matrix)}
@@ -143,12 +141,24 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     return replace(spec, canary=canary), file.text
 
 
+def check_matrix(matrix: Matrix) -> set[str]:
+    """Return the systems that ``matrix`` tests; raise ``BadInput`` if an option is wrong."""
+    if matrix.world == "live" and matrix.explore != RANDOM:
+        raise BadInput("--explore: only simulated runs have this setting")
+    if _draws(matrix):
+        return {choices.fixed.get("system", BUILT_IN) for choices in _choices(matrix)}
+    tasks = list(_listed(matrix, range(1)))
+    for task in tasks:
+        check_task(task)
+    return {task.given.get("system", BUILT_IN) for task in tasks}
+
+
 def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
     """Return the campaign that draws live runs for ``seconds``, and a text that identifies it.
 
     ``typed`` has the options of ``hearsay run`` that all its runs have, and the first seed.
     """
-    chosen = {name: it for name, it in typed.items() if it is not None and it is not False}
+    chosen = dict(typed)
     text, system = json.dumps(chosen, sort_keys=True), chosen.get("system", BUILT_IN)
     count, seed = min(DRAWN_MAX, max(10, round(seconds))), chosen.pop("seed", None)
     seeds = Fresh(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
@@ -267,7 +277,8 @@ def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
 
 def _listed(matrix: Matrix, seeds: range) -> Iterator[Task]:
     for seed, given in product(seeds, combinations(matrix)):
-        yield Task(number=0, live=matrix.world == "live", seed=seed, given=dict(given))
+        is_live = matrix.world == "live"
+        yield Task(number=0, live=is_live, seed=seed, given=dict(given), explore=matrix.explore)
 
 
 def _drawn(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
@@ -302,7 +313,7 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         yield ("matrix",), "is missing, so there is nothing to run"
     for name in CampaignBudget.__struct_fields__:
         value = getattr(spec.budget, name)
-        if value is not None and value < (name in {"seconds", "task_seconds", "check_seconds"}):
+        if value is not None and value < (name not in {"shrink_seconds", "groups", "reruns"}):
             yield ("budget", name), f"{value:g} is too small"
         elif value and (
             problem := LIMITS["seconds" if "second" in name else "runs"].problem(value)

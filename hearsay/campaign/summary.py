@@ -45,6 +45,7 @@ NOT_RUN: Final = "not run"
 class Ending(Enum):
     COMPLETE = "complete"
     BUDGET_SPENT = "budget spent"
+    ENOUGH_FAILURES = "enough failures"
     INTERRUPTED = "interrupted"
 
 
@@ -325,7 +326,7 @@ def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]
 def _group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
     shrunk = group.shrunk
     if shrunk is None:
-        not_shrunk = "time ran out" if group.proven else "no violation was proven"
+        not_shrunk = "the budget did not allow it" if group.proven else "no violation was proven"
     else:
         not_shrunk = shrunk.problem
     return FailureGroup(

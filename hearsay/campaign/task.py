@@ -18,6 +18,9 @@ final reads and the checks."""
 
 SIMULATED_S: Final = 2.0
 
+RANDOM: Final = "random"
+"""The explorer that leaves a simulated run as its seed drew it."""
+
 
 class Task(Struct, frozen=True, kw_only=True):
     """One run of a campaign.
@@ -27,6 +30,7 @@ class Task(Struct, frozen=True, kw_only=True):
         given: The options that are set (``hearsay.runs.options.GivenOptions``).
         choices: If its options were drawn: the index of the campaign's ``Choices`` that gave them.
         drawn: The values that were drawn.
+        explore: The explorer of a simulated run.
     """
 
     number: int
@@ -35,10 +39,7 @@ class Task(Struct, frozen=True, kw_only=True):
     given: dict[str, Any]
     choices: int | None = None
     drawn: dict[str, str] = {}
-
-    def __post_init__(self) -> None:
-        if "options" in self.given:  # Older records have this field under its former name.
-            self.given["workload_options"] = self.given.pop("options")
+    explore: str = RANDOM
 
     @property
     def is_drawn(self) -> bool:
@@ -73,7 +74,7 @@ class Task(Struct, frozen=True, kw_only=True):
             return command_for(self.options())
         seeds = f"{self.seed}..{self.seed}"
         words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
-        return shlex.join(words)
+        return shlex.join(words if self.explore == RANDOM else (*words, "--explore", self.explore))
 
 
 def required_of(tasks: Sequence[Task]) -> set[int]:

@@ -113,6 +113,8 @@ def ending(summary: Summary) -> str:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were examined."
             return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
+        case Ending.ENOUGH_FAILURES:
+            return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:
             rest = "" if summary.coverage else f" with {left} runs left"
             return f"Interrupted{rest}; to go on, repeat the command with --resume."

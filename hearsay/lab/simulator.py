@@ -16,7 +16,7 @@ from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.explorers import explorer_of, plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.shrinking.regression import (
@@ -43,7 +43,7 @@ class RaftSimulator(Simulator):
     """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
 
     def check(self, task: Task) -> None:
-        draw_plan(task.seed, task.given)
+        _plan(task)
 
     def run(
         self,
@@ -56,7 +56,7 @@ class RaftSimulator(Simulator):
     ) -> JudgedRun:
         return run_and_judge_simulated(
             store,
-            simulate(draw_plan(task.seed, task.given)),
+            simulate(_plan(task)),
             task.command(),
             check_seconds=check_seconds,
             keep_valid=keep_valid,
@@ -81,10 +81,14 @@ class RaftSimulator(Simulator):
         return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
 
 
+def _plan(task: Task) -> Plan:
+    return explorer_of(task.explore)(draw_plan(task.seed, task.given))
+
+
 def _similar_plans(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
     """Return the plan of a simulated run, or up to ``SIMILAR_RUNS_MAX`` plans like a live one."""
     if not item.task.live:
-        return iter((draw_plan(item.task.seed, item.task.given),))
+        return iter((_plan(item.task),))
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 

@@ -6,7 +6,7 @@ import pytest
 
 from benchmarks.levels import LEVELS, judge, levels_that_object, polled
 from hearsay.checker.verdict import Valid
-from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

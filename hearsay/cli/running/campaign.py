@@ -43,7 +43,7 @@ from hearsay.campaign.records import (
     Shrunk,
 )
 from hearsay.campaign.regressions import write_tests
-from hearsay.campaign.spec import first_seed, read_spec, spec_for
+from hearsay.campaign.spec import Spec, first_seed, read_spec, spec_for
 from hearsay.campaign.summary import Ending, FailureGroup, Summary, planned, summarize
 from hearsay.campaign.task import Task
 from hearsay.cli.inspecting.runs import warn_if_large
@@ -72,15 +72,20 @@ SHOWN_MAX: Final = 20
 class CampaignOptions:
     """The options of ``hearsay campaign`` as they were typed; ``typed`` has those of its runs."""
 
-    file: Path | None
     typed: Mapping[str, Any]
     jobs: int
-    scheduler: str | None
-    dask: bool
-    seconds: float | None
     resume: bool
+    file: Path | None = None
+    scheduler: str | None = None
+    dask: bool = False
+    seconds: float | None = None
     junit: Path | None = None
     markdown: Path | None = None
+
+    @property
+    def given(self) -> dict[str, Any]:
+        """Return the options of runs that the user has set."""
+        return {name: it for name, it in self.typed.items() if it is not None and it is not False}
 
     def check(self) -> None:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
@@ -89,7 +94,7 @@ class CampaignOptions:
         for flag, path in (("--junit", self.junit), ("--markdown", self.markdown)):
             if path is not None and path.is_dir():
                 raise BadInput(f"{flag}: {path} is a directory; name a file")
-        given = [name for name, it in self.typed.items() if it is not None and it is not False]
+        given = list(self.given)
         if self.file is not None and given:
             flag = given[0].replace("_", "-")
             raise BadInput(
@@ -109,7 +114,11 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
     chosen.check()
     console = Terminal()
     try:
-        summary, directory = _conduct(chosen, store, console)
+        if chosen.file is None:
+            spec, text = spec_for(chosen.given, chosen.seconds or SECONDS)
+        else:
+            spec, text = read_spec(chosen.file)
+        summary, directory = conduct_campaign(chosen, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
         with suppress(HearsayError):  # The first error is the one to tell.
@@ -118,18 +127,14 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
     try:
         _export(chosen, directory.junit.read_bytes(), markdown(summary))
     finally:
-        warn_if_large(store, console)
-        _say(console, summary, store)
+        say_summary(console, summary, store)
     return ExitCode(summary.exit_code)
 
 
-def _conduct(
-    chosen: CampaignOptions, store: Path, console: Console
+def conduct_campaign(
+    chosen: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
 ) -> tuple[Summary, CampaignDirectory]:
-    if chosen.file is None:
-        spec, text = spec_for(chosen.typed, chosen.seconds or SECONDS)
-    else:
-        spec, text = read_spec(chosen.file)
+    """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``."""
     directory, record = open_campaign(store, chosen.file, spec, text, resume=chosen.resume)
     if chosen.resume and not directory.records.exists():
         console.print("No interrupted campaign with these files and this code has any results.")
@@ -323,7 +328,9 @@ class _Screen:
             self._console.print("... the campaign's page will list further failures", style="dim")
 
 
-def _say(console: Console, summary: Summary, store: Path) -> None:
+def say_summary(console: Console, summary: Summary, store: Path) -> None:
+    """Print what a campaign has found."""
+    warn_if_large(store, console)
     colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
     known = [f"known   {it.finding}, {wording.sightings(it)}: {it.reason}" for it in summary.known]
     tested = ", ".join(f"{name} {value}" for name, value in wording.versions(summary).items())
@@ -366,10 +373,10 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
 
 
 def _group_lines(group: FailureGroup) -> list[str]:
-    """Return the lines for a failure group: title, verdict, shrunk steps and repeat command."""
+    """Return the lines for a failure group: title, verdict, shrunk steps or proof, and command."""
     again = wording.repetitions(group)
     first = group.members[0]
-    sentences = (first.sentence, *group.story, f"repeat  {first.command}")
+    sentences = (first.sentence, *(group.story or group.evidence), f"repeat  {first.command}")
     return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in sentences)]
 
 

@@ -69,29 +69,27 @@ def simulate(
             rich_help_panel=RUN,
         ),
     ] = False,
+    resume: Annotated[
+        bool, typer.Option("--resume", help="Go on after an interruption.", rich_help_panel=RUN)
+    ] = False,
     store: StoreOption = STORE,
 ) -> None:
     """Run many simulated clusters, and check what clients saw.
 
     Each seed is one run in virtual time, with the same code for nodes, clients and faults as a live
-    run. The same seed gives the same run again.
+    run. The same seed gives the same run again. The runs form a campaign, with a page that groups
+    their failures.
     """
     from hearsay.cli.planted_bug import list_bugs
+    from hearsay.cli.running.campaign import CampaignOptions
     from hearsay.cli.terminal import Terminal
-    from hearsay.lab.cli.simulate import SimulateOptions, run_seeds
-    from hearsay.runs.resolve import read_options
+    from hearsay.lab.cli.simulate import run_seeds
 
     if options.get("bug") == "list":
         raise typer.Exit(list_bugs(Terminal()))
-    chosen = SimulateOptions(
-        given=read_options(options),
-        seeds=seeds,
-        jobs=jobs,
-        explore=explore,
-        failures_max=failures,
-        keep=keep,
-    )
-    raise typer.Exit(run_seeds(chosen, store, tuple(sys.argv[1:])))
+    chosen = CampaignOptions(typed=options, jobs=jobs, resume=resume)
+    code = run_seeds(chosen, store, seeds=seeds, explore=explore, failures=failures, keep=keep)
+    raise typer.Exit(code)
 
 
 @app.command(epilog=EPILOG, rich_help_panel=BUILT_IN_CLUSTER)

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
-from functools import partial
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
+from hearsay.checker.anomalies import headline_of
+from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode, worst
+from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.journal import read_journal
-from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, Trial, judge, show
+from hearsay.lab.cli.simulate import CHECK_SECONDS
+from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
 from hearsay.limits import seeds_of
 from hearsay.operating_system import cores
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.workers import Pool
+from hearsay.workers import spread
 
 SEEDS: Final = "0..99"
 """The default of ``--then``: the seeds of the continuations ("futures") to try."""
@@ -39,7 +43,7 @@ def try_futures(
     """
     if until_s is None:
         raise BadInput("--then: needs --until SECONDS, to say how much of the run to replay first")
-    console, tally = Terminal(), SeedTotals()
+    console = Terminal()
     run = RunStore(store).find(name)
     plan = _plan(run, until_s, console)
     try:
@@ -47,16 +51,36 @@ def try_futures(
     except BadInput as error:
         raise BadInput(f"--then: {error}") from error
     command = ("hearsay", "replay", str(run.path), "--until", str(until_s), "--then")
-    trials = (Trial(seed, branch(plan, round(until_s * 1e9), seed)) for seed in seeds)
-    jobs = min(jobs or cores(), len(seeds))
-    with interrupted_once(), Pool(partial(_judge, command, store, arguments), jobs) as pool:
-        results = _in_order(pool.spread(trials), seeds)
-        interrupted = show(console, results, len(seeds), tally)
-    console.print(_summary(until_s, tally), style="bold")
-    if interrupted:
+
+    def judge(seed: int) -> _Future:
+        simulated = simulate(branch(plan, round(until_s * 1e9), seed))
+        again = shlex.join((*command, str(seed)))
+        judged = run_and_judge_simulated(
+            RunStore(store), simulated, again, check_seconds=CHECK_SECONDS, arguments=arguments
+        )
+        said = f"seed {seed}: {judged.sentence}\n  run     {judged.path}\n  repeat  {again}"
+        return _Future(of_verdict(judged.overall), _finding(judged.overall), said)
+
+    futures: list[_Future] = []
+    with interrupted_once(), suppress(KeyboardInterrupt):
+        for _, future in spread(judge, seeds, min(jobs or cores(), len(seeds))):
+            futures.append(future)
+            if future.code is not ExitCode.VALID:
+                console.print(future.said)
+    console.print(_summary(until_s, futures), style="bold")
+    codes = [future.code for future in futures]
+    if len(futures) < len(seeds):
         console.print("interrupted", style="yellow")
-        tally.codes.append(ExitCode.INCONCLUSIVE)
-    return worst(tally.codes)
+        codes.append(ExitCode.INCONCLUSIVE)
+    return worst(codes)
+
+
+class _Future(NamedTuple):
+    """The result of one seed; ``finding`` is the rule that its first violation breaks, or ""."""
+
+    code: ExitCode
+    finding: str
+    said: str
 
 
 def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
@@ -84,32 +108,19 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     return plan
 
 
-def _judge(
-    command: tuple[str, ...], store: Path, arguments: tuple[str, ...], trial: Trial
-) -> JudgedSeed:
-    return judge(trial, shlex.join((*command, str(trial.seed))), store, arguments)
+def _finding(verdict: Verdict) -> str:
+    if not isinstance(verdict, Invalid):
+        return ""
+    return headline_of(verdict.anomalies[0]).label.removeprefix("breaks: ")
 
 
-def _in_order(
-    results: Iterable[tuple[Trial, JudgedSeed]], seeds: range
-) -> Iterator[tuple[Trial, JudgedSeed]]:
-    """Yield the results in seed order, buffering those that arrive early."""
-    early = {}
-    following = iter(seeds)
-    seed = next(following)
-    for trial, judged in results:
-        early[trial.seed] = trial, judged
-        while seed in early:
-            yield early.pop(seed)
-            seed = next(following, -1)
-
-
-def _summary(until_s: float, tally: SeedTotals) -> str:
+def _summary(until_s: float, futures: Sequence[_Future]) -> str:
     """Return how many futures failed, and in which ways."""
-    failing, inconclusive = tally.verdicts["invalid"], tally.verdicts["inconclusive"]
-    findings = ", ".join(f"{label} {count:,}" for label, count in tally.findings.most_common())
+    found = Counter(future.finding for future in futures if future.finding)
+    undecided = sum(future.code is not ExitCode.VALID for future in futures) - found.total()
+    findings = ", ".join(f"{label} {count:,}" for label, count in found.most_common())
     return (
-        f"{failing:,} of {len(tally.seeds):,} futures that branch off at {until_s:g} s fail"
+        f"{found.total():,} of {len(futures):,} futures that branch off at {until_s:g} s fail"
         + (f": {findings}" if findings else "")
-        + (f"; {inconclusive:,} are inconclusive" if inconclusive else "")
+        + (f"; {undecided:,} are inconclusive" if undecided else "")
     )

@@ -12,13 +12,11 @@ from statistics import median
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import Explorer, as_drawn
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.explorers import Explorer, as_drawn, plan_of
 from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 CORRECT: Final = "correct"
 """Used instead of a bug's name for the control group, whose nodes are correct."""
@@ -161,20 +159,6 @@ def _accuses_correct(plan: Plan, judging: Budget) -> bool:
     return bool(anomalies(simulate(plan, NO_MUTANT).verdicts(judging)))
 
 
-def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
-    """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
-
-    If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
-    nodes, the seed picks a bug of the zoo whose triggers are used instead.
-    """
-    suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
-    bug = None if mutant is None else mutant.name
-    if guided and suspected.needs:
-        nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
-        return draw_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
-    return draw_plan(seed, {"bug": bug, "nodes": _nodes(suspected, seed)})
-
-
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
     """Group hunts by bug, in the zoo's order; hunts on correct nodes come last."""
     by_bug: dict[str, list[Hunt]] = {}
@@ -182,8 +166,3 @@ def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
         by_bug.setdefault(one.bug, []).append(one)
     order = [bug for bug in (*CATALOGUE, CORRECT) if bug in by_bug]
     return [HuntSummary(bug=bug, hunts=tuple(by_bug[bug])) for bug in order]
-
-
-def _nodes(mutant: Mutant, seed: int) -> int | None:
-    """Return a cluster size large enough for the bug, or ``None`` if three nodes suffice."""
-    return None if mutant.nodes_min <= 3 else mutant.nodes_min + seed % 3

@@ -1,4 +1,4 @@
-"""Choose the simulated run for a seed: as it was drawn, or with messages delayed by priorities."""
+"""Choose the simulated run for a seed: as drawn, with delays by priorities, or aimed at a bug."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from typing import Final, TypeAlias
 
 from hearsay.errors import BadInput
 from hearsay.histories.spelling import not_one_of
+from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.seeds import derive
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions
 from hearsay.system_under_test.names import MS
 
@@ -45,3 +48,18 @@ def explorer_of(name: str) -> Explorer:
         return EXPLORERS[name]
     except KeyError:
         raise BadInput(f"--explore: {not_one_of(name, EXPLORERS)}") from None
+
+
+def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
+    """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
+
+    If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
+    nodes, the seed picks a bug of the zoo whose triggers are used instead.
+    """
+    suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
+    bug = None if mutant is None else mutant.name
+    if guided and suspected.needs:
+        nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
+        return draw_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
+    nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min + seed % 3
+    return draw_plan(seed, {"bug": bug, "nodes": nodes})

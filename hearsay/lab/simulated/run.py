@@ -11,7 +11,6 @@ from msgspec import ValidationError, convert, structs
 
 from hearsay.checker.base import Budget
 from hearsay.checker.figures import check_limits
-from hearsay.checker.raft.coverage import visited_states
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.driver.planning import driver_of, fitting_schedule
 from hearsay.errors import BadInput
@@ -122,10 +121,6 @@ class Simulated:
 
     def history(self) -> History:
         return pair(self.events)
-
-    def states(self) -> frozenset[int]:
-        """Return the abstract states that the cluster visited: the coverage of this run."""
-        return visited_states(self.traces, self.events)
 
     def verdicts(self, budget: Budget) -> dict[str, Verdict]:
         """Return the verdict of every checker, by its name."""

@@ -13,7 +13,7 @@ from hearsay.histories import op
 from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.settling import waits
-from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated import run
 from hearsay.lab.simulated.run import simulate

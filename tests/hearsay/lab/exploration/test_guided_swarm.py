@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.bug_hunt import CORRECT, HuntBudget, hunt, plan_of
+from hearsay.lab.exploration.bug_hunt import CORRECT, HuntBudget, hunt
+from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.promises import promises_of
