@@ -51,6 +51,9 @@ PURE = (
     "tests/system_under_test/gossip_raft/core",
     "tests/system_under_test/gossip_raft/mutants",
     "tests/system_under_test/gossip_raft/simulation",
+    "tests/directed",
+    "tests/zoo/test_catalogue.py",
+    "tests/zoo/test_directed.py",
 )
 NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
 """Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
@@ -206,7 +209,13 @@ def simulate(session: nox.Session) -> None:
 @nox.session
 def zoo(session: nox.Session) -> None:
     """Hunt every known bug; fail if a bug that is usually found is missed."""
-    session.run(HEARSAY, "zoo", *session.posargs)
+    session.run(PYTHON, "-m", "tests.zoo", *session.posargs)
+
+
+@nox.session
+def explore(session: nox.Session) -> None:
+    """Try all schedules of a small cluster; ``nox -s explore -- --help`` lists the bounds."""
+    session.run(PYTHON, "-m", "tests.explore", *session.posargs)
 
 
 @nox.session

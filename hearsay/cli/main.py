@@ -81,7 +81,7 @@ def _options(
     """
 
 
-def main() -> None:
+def main(commands: typer.Typer = app) -> None:
     """Run a command and end the process with its exit code.
 
     Every command ends here. Exit codes 0 and 1 mean "valid" and "invalid", so a crash or an
@@ -96,7 +96,7 @@ def main() -> None:
     if COMPLETING in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
     try:
-        said = app(standalone_mode=False)
+        said = commands(standalone_mode=False)
     except KeyboardInterrupt:
         _end(INTERRUPTED)
     except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".

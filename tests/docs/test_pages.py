@@ -13,7 +13,7 @@ import pytest
 from tests.hearsay.cli.hearsay import hearsay, hearsay_here
 from tests.processes import ROOT
 
-STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate", "zoo"})
+STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate"})
 """The commands that the test runs in a subprocess, because they start processes themselves.
 
 All other commands run inside the test's own process, which is quicker.

@@ -17,7 +17,7 @@ _PATH = re.compile(r"`(?P<path>(?:[\w-]+/)+(?:[\w-]+\.(?:py|js|html|txt|json|tom
 MADE_BY_RUNS = ("cluster-data", "runs")
 MADE_BY_READERS = {
     "histories/formats/csv_lines.py",
-    "mutants/transcripts/two-are-enough.txt",
+    "tests/zoo/transcripts/two-are-enough.txt",
 }
 """The files that the recipes of docs/changing.md tell the reader to write."""
 

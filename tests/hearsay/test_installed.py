@@ -97,9 +97,8 @@ def run(site: Path, tmp_path: Path) -> Run:
 @pytest.mark.deep
 def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_path: Path) -> None:
     assert "/site/hearsay/" in run("-c", "import hearsay; print(hearsay.__file__)").stdout
-    hunted = run("-c", COMMAND, "zoo", "stale-read", "--hunts", "1")
-    assert hunted.returncode == 0, hunted
-    assert "random search caught 1 of 1 bug; directed schedules caught 1" in hunted.stdout
+    hunted = run("-c", COMMAND, "simulate", "--seeds", "1", "--bug", "votes-twice", "--store", "s")
+    assert hunted.returncode == 1, hunted
     live = run("-c", COMMAND, "run", "--time", "1", "--faults", "none", "--seed", "1")
     assert "report " in live.stdout, live
     (record,) = tmp_path.glob("runs/*/*/run.json")

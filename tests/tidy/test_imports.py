@@ -48,7 +48,6 @@ MAY_IMPORT: dict[str, set[str]] = {
     HOST: {CORE, PORTS},
     MUTANTS: {CORE, PORTS},
     SIMULATION: {CORE, PORTS, HOST, *FAULT_INTERFACES},
-    f"{SIMULATION}.directed": {CORE, PORTS, HOST, MUTANTS},
     RUNTIME: {CORE, PORTS, HOST, MUTANTS, PROCESSES, OWN_PAGES, PROTOS, *FAULT_INTERFACES, *GRPC}
     | {"starlette", "uvicorn", f"{HISTORIES}.spelling"},
     "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "networkx", "starlette", "uvicorn"}
@@ -65,11 +64,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     | {"rich", "typer"},
 }
 # Hypothesis strategies are public, but code that runs without Hypothesis must not import them.
-STRATEGIES = {
-    f"{HISTORIES}.strategies": {HISTORIES},
-    f"{NEMESIS}.strategies": {NEMESIS, *FAULT_INTERFACES},
-    f"{SIMULATION}.strategies": {SIMULATION},
-}
+STRATEGIES = {f"{NEMESIS}.strategies": {NEMESIS, *FAULT_INTERFACES}}
 MAY_IMPORT |= {name: allowed | {"hypothesis"} for name, allowed in STRATEGIES.items()}
 
 PURE_STANDARD_LIBRARY = {
@@ -165,11 +160,11 @@ def test_only_the_table_of_systems_leads_to_the_built_in_cluster() -> None:
 
 
 def test_back_door_is_seen() -> None:
-    planted = ast.parse("import grpc\nfrom hearsay import lab\none_of('lab.cli.zoo:BUGS')")
+    planted = ast.parse("import grpc\nfrom hearsay import lab\none_of('lab.cluster.bugs:BUGS')")
     assert list(_back_doors("hearsay.cli.main", planted)) == [
         "1: grpc",
         "2: hearsay.lab",
-        "3: 'lab.cli.zoo:BUGS'",
+        "3: 'lab.cluster.bugs:BUGS'",
     ]
     assert list(_back_doors(TABLE, planted)) == ["1: grpc", "2: hearsay.lab"]
     assert list(_back_doors(f"{LAB}.simulator", planted)) == []

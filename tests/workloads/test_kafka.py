@@ -33,7 +33,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
 from hearsay.histories.op import Nanos, replace_fields
 from hearsay.workloads.catalogue import workload
-from hearsay.workloads.generators.simulation import history_of, simulate
+from tests.workloads.generators.simulation import history_of, simulate
 
 KAFKA = workload("kafka", {"offsets": "committed", "ops-per-key": 40})
 

@@ -13,7 +13,7 @@ from hearsay.histories.call import Acquire, Call, Failed, Ok, Outcome, Release
 from hearsay.histories.op import Nanos
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import all_checkers, workload
-from hearsay.workloads.generators.simulation import SimulatedCall, history_of, simulate
+from tests.workloads.generators.simulation import SimulatedCall, history_of, simulate
 
 CALLS = 200
 

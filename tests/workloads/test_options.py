@@ -18,9 +18,9 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
 from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
-from hearsay.workloads.generators.simulation import SimulatedCall, simulate
 from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import Option, Setting
+from tests.workloads.generators.simulation import SimulatedCall, simulate
 
 
 def played(chosen: Workload, calls: int = 1_000) -> list[SimulatedCall]:

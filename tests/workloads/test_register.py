@@ -26,8 +26,8 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Nanos
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers, workload
 from hearsay.workloads.generators.base import Limit
-from hearsay.workloads.generators.simulation import SimulatedCall, simulate
 from tests.ops import op_of
+from tests.workloads.generators.simulation import SimulatedCall, simulate
 
 WORKLOAD = workload("register", {"keys-active": 4, "ops-per-key": 30, "concurrency-per-key-max": 3})
 

@@ -12,7 +12,7 @@ from hearsay.histories.call import Call, Ok, Outcome, Poll, Scalar, Send, Txn
 from hearsay.histories.op import Nanos
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import all_checkers, workload
-from hearsay.workloads.generators.simulation import history_of, simulate
+from tests.workloads.generators.simulation import history_of, simulate
 
 RECONNECTED = 10
 """One in this many calls to watch a log simulates a lost connection and a reconnect."""

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from hearsay.cli.completion import complete_bug, one_of
+from hearsay.cli.completion import one_of
 from hearsay.cli.help import (
     BUILT_IN_CLUSTER,
-    OUTPUT,
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
@@ -25,7 +23,6 @@ from hearsay.cli.options import (
 )
 from hearsay.lab.cli.cluster import commands as clusters
 from hearsay.runs.options import ONLY_BUILT_IN, RUN
-from hearsay.system_table import BUILT_IN, check_nodes
 
 ExploreOption = Annotated[
     str,
@@ -90,135 +87,6 @@ def simulate(
     chosen = CampaignOptions(typed=options, jobs=jobs, resume=resume)
     code = run_seeds(chosen, store, seeds=seeds, explore=explore, failures=failures, keep=keep)
     raise typer.Exit(code)
-
-
-@app.command(epilog=EPILOG, rich_help_panel=BUILT_IN_CLUSTER)
-def zoo(
-    bugs: Annotated[
-        list[str] | None,
-        typer.Argument(
-            help="Bugs to hunt ('hearsay run --bug list' names them); default: all.",
-            autocompletion=complete_bug,
-            metavar="BUG",
-        ),
-    ] = None,
-    hunts: Annotated[int, typer.Option(help="Number of hunts for each bug.", metavar="N")] = 3,
-    runs: Annotated[
-        int, typer.Option(help="Give up a hunt after this many simulated runs.", metavar="N")
-    ] = 300,
-    seconds: Annotated[
-        float, duration_option(help="Give up a hunt after about this much CPU time.")
-    ] = 60.0,
-    jobs: JobsOption = 0,
-    explore: ExploreOption = "random",
-    json: Annotated[
-        Path | None,
-        typer.Option(
-            help="Write the table to this file, too, as JSON.",
-            metavar="FILE",
-            rich_help_panel=OUTPUT,
-        ),
-    ] = None,
-    golden: Annotated[
-        Path | None,
-        typer.Option(
-            help="Shrink the runs that caught a bug, and write them to this directory.",
-            metavar="DIR",
-            rich_help_panel=OUTPUT,
-        ),
-    ] = None,
-    shrink_seconds: Annotated[
-        float,
-        duration_option(
-            help="Stop shrinking a run after this much CPU time.", rich_help_panel=OUTPUT
-        ),
-    ] = 20.0,
-    live: Annotated[
-        bool,
-        typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
-    ] = False,
-    store: StoreOption = STORE,
-) -> None:
-    """Measure how fast each known bug is found.
-
-    Each bug of the zoo is switched on in turn, and clusters with it are run until a checker
-    reports it. Correct nodes are run as a control.
-    """
-    from hearsay.lab.cli.zoo import ZooOptions, run_zoo
-
-    chosen = ZooOptions(
-        bugs=tuple(bugs or ()),
-        hunts=hunts,
-        runs=runs,
-        seconds=seconds,
-        jobs=jobs,
-        explore=explore,
-        json=json,
-        golden=golden,
-        shrink_seconds=shrink_seconds,
-        live=live,
-    )
-    raise typer.Exit(run_zoo(chosen, store))
-
-
-@app.command(epilog=EPILOG, rich_help_panel=BUILT_IN_CLUSTER)
-def explore(
-    *,
-    nodes: Annotated[
-        int | None,
-        typer.Option(help="Number of nodes; default: 3, or as many as the bug needs.", metavar="N"),
-    ] = None,
-    entries: Annotated[
-        int,
-        typer.Option(help="Number of distinct client writes that the logs may hold.", metavar="N"),
-    ] = 2,
-    terms: Annotated[
-        int, typer.Option(help="Last term for which a node may campaign.", metavar="N")
-    ] = 3,
-    crashes: Annotated[
-        int,
-        typer.Option(
-            help="Check at every step that a crash would lose no written data: 1 (on) or 0 (off).",
-            metavar="0|1",
-        ),
-    ] = 1,
-    bug: Annotated[
-        str | None,
-        typer.Option(
-            help="Give all nodes this bug ('hearsay run --bug list' names them).",
-            autocompletion=complete_bug,
-        ),
-    ] = None,
-    time: Annotated[float, duration_option(help="Stop after this time.")] = 600.0,
-    states: Annotated[
-        int, typer.Option(help="Stop after this many states.", metavar="N")
-    ] = 5_000_000,
-    replay: Annotated[
-        str | None,
-        typer.Option(
-            metavar="STEPS", help="Do not search, but replay these steps, as printed by a search."
-        ),
-    ] = None,
-) -> None:
-    """Try all schedules of a small cluster.
-
-    Messages arrive or are lost, nodes time out, crash and restart, clients write and read, in every
-    order. Every state is checked, and a violation is shown with the fewest steps that lead to it.
-    """
-    from hearsay.lab.cli.explore import ExploreOptions, run_explore
-
-    check_nodes(BUILT_IN, nodes or 1)
-    chosen = ExploreOptions(
-        nodes=nodes,
-        entries=entries,
-        terms=terms,
-        crashes=crashes,
-        bug=bug,
-        time=time,
-        states=states,
-        replay=replay,
-    )
-    raise typer.Exit(run_explore(chosen))
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)

@@ -19,7 +19,6 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, replace_fields
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
-from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.stalls import MATCH
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
@@ -31,6 +30,7 @@ from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.golden_files import GoldenFiles
 from tests.sampling import deep_after
+from tests.zoo.command import SHRUNK
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
 STALE = Anomaly(kind="nonlinearizable", source="s", evidence=(0, 1, 2), explanation="e")

@@ -15,8 +15,9 @@ from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import caught_live, command, hearsay, hearsay_here
+from tests.hearsay.cli.hearsay import caught_live, command, hearsay_here
 from tests.processes import TIMEOUT_S, wait_until_dead
+from tests.zoo.test_command import zoo
 
 pytestmark = pytest.mark.live
 
@@ -61,7 +62,7 @@ def only_run(store: Path) -> RunDirectory:
 def test_the_zoo_is_hunted_live_where_it_can_be(tmp_path: Path) -> None:
     bugs = ("crashes-without-leader", "field-merge")
     table = tmp_path / "zoo.json"
-    done = hearsay("zoo", *bugs, "--live", "--hunts", "2", "--json", table, "--store", tmp_path)
+    done = zoo(*bugs, "--live", "--hunts", "2", "--json", table, "--store", tmp_path)
     assert done.returncode == 0, done
     assert "crashes-without-leader: liveness: unexpected death" in done.stdout
     assert "field-merge: simulated only: needs messages delayed for a whole election" in done.stdout

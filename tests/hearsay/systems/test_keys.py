@@ -8,8 +8,8 @@ import msgspec
 from hypothesis import given
 
 from hearsay.histories.call import Call
-from hearsay.histories.strategies import any_calls
 from hearsay.systems.keys import with_prefix
+from tests.histories.strategies import any_calls
 
 PREFIX = "run-"
 

@@ -15,7 +15,7 @@ HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[2]
 TRANSCRIPTS: Final = {
     "golden": ROOT / "tests" / "golden",
-    "mutants": ROOT / "system_under_test" / "gossip_raft" / "mutants" / "transcripts",
+    "mutants": ROOT / "tests" / "zoo" / "transcripts",
 }
 
 GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {

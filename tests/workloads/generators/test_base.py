@@ -41,8 +41,8 @@ from hearsay.workloads.generators.combinators import (
     UntilOk,
 )
 from hearsay.workloads.generators.draws import Draws, draw
-from hearsay.workloads.generators.simulation import Answer, SimulatedCall, simulate
 from tests.hearsay.virtual_run import answer
+from tests.workloads.generators.simulation import Answer, SimulatedCall, simulate
 
 READS = Repeat(once(Read("x")))
 

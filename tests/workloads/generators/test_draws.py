@@ -12,7 +12,7 @@ from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.draws import redrawn
-from hearsay.workloads.generators.simulation import simulate
+from tests.workloads.generators.simulation import simulate
 
 
 def refused(call: Call, now: Nanos) -> tuple[Nanos, Outcome]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.bug_hunt import CORRECT, HuntBudget, hunt
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
 from hearsay.lab.exploration.swarm import draw_plan
@@ -16,6 +15,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.names import PPM
 from tests.sampling import deep_after
+from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 
 SEEDS = range(12)
 

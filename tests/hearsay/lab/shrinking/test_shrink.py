@@ -16,7 +16,6 @@ from hearsay.errors import BadInput
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
 from hearsay.histories.op import Nanos
-from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.shrinking.regression import (
     encode,
     pytest_file,
@@ -57,6 +56,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.system_under_test.names import MS, SECOND, NodeId
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
+from tests.zoo.command import SHRUNK
 
 
 @cache

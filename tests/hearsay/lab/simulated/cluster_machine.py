@@ -14,7 +14,6 @@ from hearsay.histories.call import Call, Indeterminate
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.histories.pairing import pair
-from hearsay.histories.strategies import calls
 from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.simulated.run import CORRECT
@@ -29,6 +28,7 @@ from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedCli
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.system_under_test.names import MS, NodeId
 from hearsay.workloads.catalogue import all_checkers, workload
+from tests.histories.strategies import calls
 from tests.system_under_test.gossip_raft.watched import done
 
 WORKERS: Final = 3

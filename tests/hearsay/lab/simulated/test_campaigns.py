@@ -145,7 +145,7 @@ def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: 
 def test_a_bug_is_found_by_its_symptom_within_a_few_seeds(
     mutant: Mutant, campaign: Campaign, symptom: str
 ) -> None:
-    # The other bugs of the zoo have directed schedules: see mutants/transcripts.
+    # The other bugs of the zoo have directed schedules: see tests/zoo/transcripts.
     for seed in range(SEEDS_PER_BUG):
         verdict = campaign.run(seed, mutant).verdict(Budget())
         if isinstance(verdict, Invalid) and symptom in {a.kind for a in verdict.anomalies}:

@@ -14,9 +14,9 @@ from hearsay.nemesis.strategies import faults
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.gossip_raft.simulation.strategies import world_options
 from hearsay.system_under_test.names import MS
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
+from tests.system_under_test.gossip_raft.simulation.strategies import world_options
 
 STEPS_MAX: Final = 12
 CALM: Final = WorldOptions(

@@ -20,8 +20,6 @@ from typing import Any
 import pytest
 from msgspec import structs
 
-from hearsay.lab.cli.zoo import TRANSCRIPTS
-from hearsay.lab.exploration.directed import JudgedWorld
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
     Message,
@@ -30,9 +28,11 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import parse
+from tests.directed.judging import JudgedWorld
+from tests.directed.transcript import parse
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
+from tests.zoo.command import TRANSCRIPTS
 
 Rule = Callable[..., Any]
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import replay
-from hearsay.system_under_test.gossip_raft.simulation.directed.world import DirectedWorld
+from tests.directed.transcript import replay
+from tests.directed.world import DirectedWorld
 from tests.golden_files import GoldenFiles
 
 GOLDEN = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))

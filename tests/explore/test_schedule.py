@@ -1,4 +1,4 @@
-"""Tests that replay failing schedules from ``hearsay explore``: each must show its bug again.
+"""Tests that replay failing schedules from ``nox -s explore``: each must show its bug again.
 
 The search rebuilds its nodes for every step, but a replay keeps them running. So these tests show
 that the failures are not caused by the rebuilding.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.errors import BadInput
-from hearsay.lab.exploration.exhaustive.schedule import Stage, format_schedule, parse_schedule
+from tests.explore.schedule import Stage, format_schedule, parse_schedule
 
 FOUND = {
     "counts-any-term": (3, "timeout n0 n1 3; timeout n1 n2 6; timeout n0 n2 8; call n1 n2 5 -2"),

@@ -4,19 +4,91 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from types import MappingProxyType
+from typing import Final
 
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import (
-    CATALOGUE,
-    ELSEWHERE,
-    EXPLORED,
-    MISSED,
-)
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+
+ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "S17": "Bug: a client forges a term or an index. Ruled out: our requests have no field for"
+        " them, and malformed messages are refused, as test_hostile_messages.py checks.",
+        "S19": "Bug: a commit stalls because a follower's report of its log position was lost."
+        " Ruled out: our nodes repeat their position in every message, as the transcript"
+        " lost_messages_stall_nothing checks.",
+        "S25": "Bug: a node blocks in a sleep. Ruled out: our node's logic has no I/O or clock, and"
+        " a test in tests/tidy rejects time.sleep anywhere in Hearsay's source.",
+        "S28": "Bug: nodes compare times from each other's clocks. Ruled out: our gossip carries no"
+        " timestamps, and a node uses only its own clock to tell how long ago gossip arrived, as"
+        " test_gossip.py checks.",
+        "S31": "Bug: a client depends on a single node. Ruled out: our clients know all nodes and"
+        " ask the next when one is down, as test_client_session.py checks.",
+        "R25": "Bug: a test harness counts a time-out as a failure. Ruled out: Hearsay always"
+        " records a time-out as indeterminate, as the tests of the driver check.",
+        "R27": "Bug: nodes disagree on when a client's session expires. (A session is the record by"
+        " which nodes recognize a repeated request.) Ruled out: our sessions never expire. The"
+        " price is that the session table grows with the number of clients.",
+    }
+)
+"""Known bugs that have no mutant, because our node cannot have them.
+
+Each text states the bug, and then what prevents it.
+"""
+
+MISSED: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "answers-without-term": "The buggy leader overlooks a new term in answers, but not in"
+        " requests. So the bug shows only if a deposed leader gets answers to its heartbeats, but"
+        " no request from another node. The window is short: the old leader steps down at about"
+        " the time when a new one can first be elected. An earlier version of the hunt found the"
+        " bug once.",
+        "former-leader-postpones": "The bug shows only if three faults coincide: a former leader"
+        " can send but not receive, its clock is slow, and its successor stays down for a long"
+        " time.",
+        "any-request-postpones": "The bug shows only if three faults coincide: a candidate can"
+        " send but not receive, its clock is fast, and the leader stays down for a long time."
+        " Also, Hearsay does not check availability while links are cut in only one direction.",
+        "counts-any-term": "For the bug to show, a node must vote for a new leader, then pull an"
+        " entry from the old leader and confirm it to the old leader, all before that leader steps"
+        " down or learns of the new term. In an experiment that combined back-to-back isolations,"
+        " large clock differences and lost heartbeat answers, one run in 40 showed the bug.",
+        "adoption-is-a-vote": "For the bug to show, a voter must receive an entry from the old"
+        " leader between a candidate's pre-vote and its real vote request. But the voter must also"
+        " have missed that leader's heartbeats for a whole election time-out, because a node"
+        " refuses to vote while it hears a leader.",
+        "forgets-vote-for-leader": "The bug shows only if the loser of an election asks for a vote"
+        " within a short window. The voter must already know who won, but must not yet have pulled"
+        " the winner's first entry; after that, it would reject the loser's log as too old. The"
+        " voter must also have stopped getting the winner's heartbeats, because a node refuses to"
+        " vote while it hears a leader.",
+        "read-outlives-leadership": "For the bug to show, a leader must be deposed while a read is"
+        " pending, and be re-elected within the client's one-second time-out. Its successor must"
+        " also crash before announcing its commit point; otherwise the read returns current data.",
+        "source-guard": "As with counts-any-term, a node must vote for a new leader and then still"
+        " pull an entry of the old leader. In addition, that entry must come through an"
+        " intermediate node. An earlier version of the hunt found the bug once.",
+    }
+)
+"""The bugs that random runs miss, each with the rare circumstances that it needs to show."""
+
+EXPLORED: Final[Mapping[str, int]] = MappingProxyType(
+    {
+        "answers-without-term": 6,
+        "counts-any-term": 4,
+        "adoption-is-a-vote": 4,
+        "source-guard": 6,
+    }
+)
+"""The bugs that random runs miss but `nox -s explore -- --bug` finds.
+
+Each value is the number of steps in a shortest schedule that shows the bug.
+"""
 
 _INTRODUCTION = """\
 # The bug zoo
 
-<!-- Made from the catalogue: pytest --rewrite tests/system_under_test/gossip_raft/mutants -->
+<!-- Made from the catalogue: pytest --rewrite tests/zoo -->
 
 The zoo has {all} [mutants](glossary.md#mutant): variants of a node of
 [the built-in cluster](cluster.md), each with a deliberate bug. They prove that Hearsay would
@@ -32,7 +104,7 @@ triggers the bug, but does no
 - **A hunt** makes random [simulated runs](glossary.md#simulated-run) until one catches the bug or
   60 s are up. Three out of four runs are [adapted](exploration.md#hunting-a-certain-bug) to the
   conditions that trigger the bug. A failing run counts only if the same run passes with correct
-  nodes. `hearsay zoo` runs the hunts, and finds {random} bugs. When we last checked (2026-12-25),
+  nodes. `nox -s zoo` runs the hunts, and finds {random} bugs. When we last checked (2026-12-25),
   one hunt was enough for each of them except `index-only-vote`.
 - **Live runs** use real processes. We tried 37 bugs for 10 s each (2026-11-28), caught 22, and had
   no false alarms. The other 15 need races or lost writes, which occur in few runs.
@@ -54,7 +126,7 @@ schedule, such as "there is a leader" |
 miss it. Bugs N01 to N18 were measured in a single hunt of 10 s each |
 | by | the checker that caught the bug in the hunts, and its most frequent finding; "unexpected \
 death" means that a node ended although no fault stopped it |
-| live | whether `hearsay zoo --live` hunts the bug in live runs |
+| live | whether `nox -s zoo -- --live` hunts the bug in live runs |
 | steps | the number of faults plus operations in the smallest failing simulated run that we \
 found; 0 if starting the cluster is enough to show the bug |
 """
@@ -67,17 +139,18 @@ _HEAD = (
 _MISSED = """\
 ## Missed by random runs
 
-Hunts miss the {missed} bugs below. `hearsay explore --bug NAME` finds {explored} of them by trying
+Hunts miss the {missed} bugs below.
+`nox -s explore -- --bug NAME` finds {explored} of them by trying
 [every order of events](exhaustive.md) in a small cluster. In all, {found} of the {all} bugs are
 found automatically; the other {unfound} need their hand-written schedule.
 
-| bug | why random runs miss it | length of the schedule that `hearsay explore` finds, if any |
+| bug | why random runs miss it | length of the schedule that `nox -s explore` finds, if any |
 |---|---|---|"""
 
 _SIMULATED = """\
 ## Bugs that are not hunted in live runs
 
-`hearsay zoo --live` skips the bugs that need something which live runs cannot provide.
+`nox -s zoo -- --live` skips the bugs that need something which live runs cannot provide.
 
 | why the bug is skipped | bugs |
 |---|---|"""
@@ -157,13 +230,9 @@ def _row(
     not_live: Mapping[str, str],
 ) -> str:
     name, hunt = mutant.name, hunted.get(mutant.name)
-    shrunk = (
-        f"[{steps[name]}](../system_under_test/gossip_raft/mutants/shrunk/{name}.json)"
-        if name in steps
-        else ""
-    )
+    shrunk = f"[{steps[name]}](../tests/zoo/shrunk/{name}.json)" if name in steps else ""
     cells = (
-        f"[{name}](../system_under_test/gossip_raft/mutants/transcripts/{name}.txt)",
+        f"[{name}](../tests/zoo/transcripts/{name}.txt)",
         ", ".join(mutant.ids),
         mutant.summary,
         mutant.docstring_part("Seen"),

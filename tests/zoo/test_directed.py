@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.cli.zoo import TRANSCRIPTS
-from hearsay.lab.exploration.directed import JudgedWorld, judge_schedule
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import replay
+from tests.directed.judging import JudgedWorld, judge_schedule
+from tests.directed.transcript import replay
 from tests.golden_files import GoldenFiles
+from tests.zoo.command import TRANSCRIPTS
 
 
 def script(name: str) -> Path:

@@ -11,12 +11,12 @@ import random
 
 import pytest
 
-from hearsay.lab.exploration.exhaustive.census import CensusNode, with_rests
-from hearsay.lab.exploration.exhaustive.invariants import agreed_log
-from hearsay.lab.exploration.exhaustive.participant import NodeTemplate, Participant
-from hearsay.lab.exploration.exhaustive.rest import Log, Rest, number_of
-from hearsay.lab.exploration.exhaustive.search import Scope, Search
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
+from tests.explore.census import CensusNode, with_rests
+from tests.explore.invariants import agreed_log
+from tests.explore.participant import NodeTemplate, Participant
+from tests.explore.rest import Log, Rest, number_of
+from tests.explore.search import Scope, Search
 
 NODES = 3
 TERMS = 2

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from hearsay.system_under_test.gossip_raft.core.messages import Status
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import TranscriptError
+from tests.directed.transcript import TranscriptError
 
 
 def broken_claim(

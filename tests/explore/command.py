@@ -1,4 +1,4 @@
-"""``hearsay explore``: try all schedules of a small cluster."""
+"""``nox -s explore``: try all schedules of a small cluster."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.quantities import format_count
-from hearsay.lab.exploration.exhaustive.macro_step import MacroStep
-from hearsay.lab.exploration.exhaustive.schedule import (
-    Stage,
-    describe_step,
-    format_schedule,
-    parse_schedule,
-)
-from hearsay.lab.exploration.exhaustive.search import Explored, Scope, Search
 from hearsay.limits import not_a_bug
 from hearsay.report.text import COLOURS
 from hearsay.runs.verdict_file import sentence
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import deadline_after
+from tests.explore.macro_step import MacroStep
+from tests.explore.schedule import (
+    Stage,
+    describe_step,
+    format_schedule,
+    parse_schedule,
+)
+from tests.explore.search import Explored, Scope, Search
 
 NODES: Final = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExploreOptions:
-    """The options of ``hearsay explore`` as they were typed."""
+    """The options of ``nox -s explore`` as they were typed."""
 
     nodes: int | None
     entries: int
@@ -128,7 +128,7 @@ def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
     broken = _follow(console, scope, explored.schedule)
     if broken:
         console.print(f"The trace and history checkers confirm the violation: {', '.join(broken)}")
-    words = ["hearsay", "explore", "--nodes", str(scope.nodes)]
+    words = ["nox", "-s", "explore", "--", "--nodes", str(scope.nodes)]
     words += [] if scope.mutant is None else ["--bug", scope.mutant.name]
     console.print(f"again   {shlex.join([*words, '--replay', format_schedule(explored.schedule)])}")
 

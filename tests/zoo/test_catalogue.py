@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.cli.zoo import SHRUNK
-from hearsay.lab.exploration.live_bug_hunt import why_not_live
 from hearsay.lab.shrinking.regression import read_steps
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE, ELSEWHERE, MISSED
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.golden_files import GoldenFiles
-from tests.system_under_test.gossip_raft.mutants.page import Hunted, zoo_page
+from tests.zoo.command import SHRUNK
+from tests.zoo.live_bug_hunt import why_not_live
+from tests.zoo.page import ELSEWHERE, MISSED, Hunted, zoo_page
 
-PAGE = Path(__file__).parents[4] / "docs" / "zoo.md"
+PAGE = Path(__file__).parents[2] / "docs" / "zoo.md"
 HUNTS = PAGE.with_suffix(".json")
 OFFERED = {
     "stale-read",
@@ -86,7 +86,7 @@ def test_of_every_bug_that_hunts_miss_it_is_said_why() -> None:
 
 
 def hunted() -> dict[str, Hunted]:
-    """Read the results of ``hearsay zoo --json docs/zoo.json``."""
+    """Read the results of ``nox -s zoo -- --json docs/zoo.json``."""
     rows = json.loads(HUNTS.read_text())
     return {
         row["bug"]: Hunted(

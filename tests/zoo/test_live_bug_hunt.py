@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
-from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
 from hearsay.runs.resolve import check_options
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.live_bug_hunt import options_of_live_run, why_not_live
 
 
 def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:

@@ -1,4 +1,4 @@
-"""``hearsay zoo --live``: hunt bugs in live clusters."""
+"""``nox -s zoo -- --live``: hunt bugs in live clusters."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from rich.table import Table
 
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
-from hearsay.lab.exploration.bug_hunt import CORRECT
-from hearsay.lab.exploration.live_bug_hunt import options_of_live_run, why_not_live
 from hearsay.library.run import make_run
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.bug_hunt import CORRECT
+from tests.zoo.live_bug_hunt import options_of_live_run, why_not_live
 
 RUN_SECONDS = 10.0
 

@@ -1,6 +1,6 @@
 """Every mutant's shrunk run fails with the bug switched on, and passes with it off.
 
-``hearsay zoo --golden system_under_test/gossip_raft/mutants/shrunk`` writes these runs.
+``nox -s zoo -- --golden tests/zoo/shrunk`` writes these runs.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.lab.cli.zoo import SHRUNK
 from hearsay.lab.shrinking.regression import encode, read_regression
 from hearsay.lab.shrinking.shrink import story_of
 from tests.golden_files import GoldenFiles
 from tests.sampling import deep_after
+from tests.zoo.command import SHRUNK
 
 FILES = tuple(sorted(SHRUNK.glob("*.json")))
 

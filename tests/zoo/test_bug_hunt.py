@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.lab.exploration.bug_hunt import (
+from hearsay.runs.verdict_file import anomalies
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.checker.verdicts import valid
+from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,
     HuntBudget,
@@ -13,9 +16,6 @@ from hearsay.lab.exploration.bug_hunt import (
     plan_of,
     rows_of,
 )
-from hearsay.runs.verdict_file import anomalies
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.checker.verdicts import valid
 
 SMALL = HuntBudget(runs_max=8, seconds_max=1e9)
 

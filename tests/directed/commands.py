@@ -19,8 +19,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Scalar,
     Txn,
 )
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import TranscriptError
 from hearsay.system_under_test.names import MS, Nanos
+from tests.directed.transcript import TranscriptError
 
 
 def split_deadline(words: list[str]) -> tuple[list[str], Nanos | None]:

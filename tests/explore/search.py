@@ -8,23 +8,23 @@ from itertools import combinations
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.checker.raft.findings import Invariant
-from hearsay.lab.exploration.directed import LINEARIZABILITY
-from hearsay.lab.exploration.exhaustive.census import (
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from tests.directed.judging import LINEARIZABILITY
+from tests.explore.census import (
     CensusNode,
     rests_of,
     simplify,
     with_rests,
 )
-from hearsay.lab.exploration.exhaustive.invariants import agreed_log, broken_invariant
-from hearsay.lab.exploration.exhaustive.macro_step import (
+from tests.explore.invariants import agreed_log, broken_invariant
+from tests.explore.macro_step import (
     MacroStep,
     MacroStepEnd,
     Opening,
     endings,
 )
-from hearsay.lab.exploration.exhaustive.participant import NodeTemplate
-from hearsay.lab.exploration.exhaustive.rest import Log, Number, Rest
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from tests.explore.participant import NodeTemplate
+from tests.explore.rest import Log, Number, Rest
 
 STATES_PER_LOOK: Final = 50
 """The number of states that are expanded between two checks of the budget."""

@@ -27,8 +27,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import Command, Entry, LogIndex, Session, Term
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import Stanza, parse
-from hearsay.system_under_test.gossip_raft.simulation.directed.world import DirectedWorld, Heard
+from tests.directed.transcript import Stanza, parse
+from tests.directed.world import DirectedWorld, Heard
 
 LINEARIZABILITY = "linearizability"
 CLAIM = "claim"

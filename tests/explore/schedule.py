@@ -13,17 +13,17 @@ from dataclasses import fields
 from typing import Final, assert_never
 
 from hearsay.errors import BadInput
-from hearsay.lab.exploration.directed import JudgedWorld, findings
-from hearsay.lab.exploration.exhaustive.census import CensusNode
-from hearsay.lab.exploration.exhaustive.invariants import broken_invariant
-from hearsay.lab.exploration.exhaustive.macro_step import MacroStep, Opening
-from hearsay.lab.exploration.exhaustive.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
-from hearsay.lab.exploration.exhaustive.rest import log_of, name_of, number_of
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
 from hearsay.system_under_test.gossip_raft.core.state import Role
-from hearsay.system_under_test.gossip_raft.simulation.directed.actor import Actor
 from hearsay.system_under_test.names import Nanos
+from tests.directed.actor import Actor
+from tests.directed.judging import JudgedWorld, findings
+from tests.explore.census import CensusNode
+from tests.explore.invariants import broken_invariant
+from tests.explore.macro_step import MacroStep, Opening
+from tests.explore.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
+from tests.explore.rest import log_of, name_of, number_of
 
 _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
 _OPENINGS: Final = {opening.value: opening for opening in Opening}

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, assert_never
 
-from hearsay.lab.exploration.exhaustive.participant import NodeTemplate, Participant
-from hearsay.lab.exploration.exhaustive.rest import Log, Number, Rest, name_of
 from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Message, Values
+from tests.explore.participant import NodeTemplate, Participant
+from tests.explore.rest import Log, Number, Rest, name_of
 
 
 class Opening(Enum):

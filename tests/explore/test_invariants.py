@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.lab.exploration.exhaustive.census import CensusNode
-from hearsay.lab.exploration.exhaustive.invariants import agreed_log, broken_invariant
-from hearsay.lab.exploration.exhaustive.rest import Log, Slot
+from tests.explore.census import CensusNode
+from tests.explore.invariants import agreed_log, broken_invariant
+from tests.explore.rest import Log, Slot
 
 
 def log(*terms: int) -> Log:

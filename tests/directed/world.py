@@ -75,17 +75,17 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.simulation.directed.actor import CHATTER, Actor
-from hearsay.system_under_test.gossip_raft.simulation.directed.claims import broken_claim
-from hearsay.system_under_test.gossip_raft.simulation.directed.commands import (
+from hearsay.system_under_test.names import MS, Nanos, NodeId
+from tests.directed.actor import CHATTER, Actor
+from tests.directed.claims import broken_claim
+from tests.directed.commands import (
     commands,
     split_deadline,
 )
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import (
+from tests.directed.transcript import (
     Stanza,
     TranscriptError,
 )
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 DELIVERIES_MAX: Final = 2_000
 """After this many deliveries, ``stabilize`` assumes that the messages will never stop."""

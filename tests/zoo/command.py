@@ -1,4 +1,4 @@
-"""``hearsay zoo``: switch on every known bug in turn, and count the runs needed to find it."""
+"""``nox -s zoo``: switch on every known bug in turn, and count the runs needed to find it."""
 
 from __future__ import annotations
 
@@ -20,16 +20,6 @@ from hearsay.exit_codes import ExitCode
 from hearsay.files import writing
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.shrink import judging
-from hearsay.lab.cli.zoo_live import hunt_live
-from hearsay.lab.exploration.bug_hunt import (
-    CORRECT,
-    Hunt,
-    HuntBudget,
-    HuntSummary,
-    hunt,
-    rows_of,
-)
-from hearsay.lab.exploration.directed import judge_schedule
 from hearsay.lab.exploration.explorers import as_drawn, explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
@@ -42,12 +32,21 @@ from hearsay.operating_system import cores
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import cpu_seconds, spent_after
 from hearsay.workers import spread
+from tests.directed.judging import judge_schedule
+from tests.zoo.bug_hunt import (
+    CORRECT,
+    Hunt,
+    HuntBudget,
+    HuntSummary,
+    hunt,
+    rows_of,
+)
+from tests.zoo.live import hunt_live
 
-_MUTANTS: Final = Path(__file__).parents[2] / "system_under_test" / "gossip_raft" / "mutants"
-SHRUNK: Final = _MUTANTS / "shrunk"
+SHRUNK: Final = Path(__file__).parent / "shrunk"
 """The directory of shrunk runs, one file for each bug."""
 
-TRANSCRIPTS: Final = _MUTANTS / "transcripts"
+TRANSCRIPTS: Final = Path(__file__).parent / "transcripts"
 """The directory of directed schedules, one file for each bug."""
 
 STEPS_WANTED: Final = 12
@@ -59,7 +58,7 @@ Result = TypeVar("Result")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ZooOptions:
-    """The options of ``hearsay zoo`` as they were typed."""
+    """The options of ``nox -s zoo`` as they were typed."""
 
     bugs: tuple[str, ...]
     hunts: int

@@ -9,17 +9,6 @@ from typing import Final
 
 from hearsay.checker.raft.findings import Invariant
 from hearsay.histories.cluster import trace
-from hearsay.lab.exploration.directed import ASSERTION
-from hearsay.lab.exploration.exhaustive.rest import (
-    Number,
-    Report,
-    Rest,
-    disk_of,
-    log_of,
-    name_of,
-    number_of,
-    request_for,
-)
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
@@ -48,6 +37,17 @@ from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
+from tests.directed.judging import ASSERTION
+from tests.explore.rest import (
+    Number,
+    Report,
+    Rest,
+    disk_of,
+    log_of,
+    name_of,
+    number_of,
+    request_for,
+)
 
 MOMENT: Final = Nanos(MS)
 """The time by which a node's clock advances per event.

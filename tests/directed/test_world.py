@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import (
+from tests.directed.transcript import (
     Stanza,
     TranscriptError,
     parse,
     replay,
 )
-from hearsay.system_under_test.gossip_raft.simulation.directed.world import DirectedWorld
+from tests.directed.world import DirectedWorld
 
 
 def played(script: str) -> DirectedWorld:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from hearsay.lab.exploration.exhaustive.rest import Log, Number, Report, Rest
+from tests.explore.rest import Log, Number, Report, Rest
 
 
 class CensusNode(NamedTuple):

@@ -7,7 +7,7 @@ import pytest
 
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
-from hearsay.lab.cli.explore import ExploreOptions, run_explore
+from tests.explore.command import ExploreOptions, run_explore
 
 TINY = ExploreOptions(
     nodes=None, entries=0, terms=1, crashes=1, bug=None, time=60.0, states=10_000, replay=None

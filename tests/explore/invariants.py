@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from hearsay.checker.raft.findings import Invariant
-from hearsay.lab.exploration.exhaustive.census import CensusNode
-from hearsay.lab.exploration.exhaustive.rest import Log
+from tests.explore.census import CensusNode
+from tests.explore.rest import Log
 
 
 def broken_invariant(members: Sequence[CensusNode], committed: Log) -> str:

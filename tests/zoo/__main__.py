@@ -1,0 +1,92 @@
+"""The options of ``nox -s zoo``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from hearsay.cli.command import use_our_commands
+from hearsay.cli.help import OUTPUT
+from hearsay.cli.main import main
+from hearsay.cli.options import EPILOG, STORE, JobsOption, StoreOption, duration_option
+from hearsay.lab.cli.commands import ExploreOption
+from tests.zoo.command import ZooOptions, run_zoo
+
+app = typer.Typer(rich_markup_mode=None, add_completion=False)
+
+
+@app.command(epilog=EPILOG)
+def zoo(
+    bugs: Annotated[
+        list[str] | None,
+        typer.Argument(
+            help="Bugs to hunt ('hearsay run --bug list' names them); default: all.",
+            metavar="BUG",
+        ),
+    ] = None,
+    *,
+    hunts: Annotated[
+        int, typer.Option(help="Number of hunts for each bug.", metavar="N", min=1)
+    ] = 3,
+    runs: Annotated[
+        int, typer.Option(help="Give up a hunt after this many simulated runs.", metavar="N", min=1)
+    ] = 300,
+    budget: Annotated[
+        float, duration_option(help="Give up a hunt after about this much CPU time.")
+    ] = 60.0,
+    jobs: JobsOption = 0,
+    explore: ExploreOption = "random",
+    json: Annotated[
+        Path | None,
+        typer.Option(
+            help="Write the table to this file, too, as JSON.",
+            metavar="FILE",
+            rich_help_panel=OUTPUT,
+        ),
+    ] = None,
+    golden: Annotated[
+        Path | None,
+        typer.Option(
+            help="Shrink the runs that caught a bug, and write them to this directory.",
+            metavar="DIR",
+            rich_help_panel=OUTPUT,
+        ),
+    ] = None,
+    shrink_budget: Annotated[
+        float,
+        duration_option(
+            help="Stop shrinking a run after this much CPU time.", rich_help_panel=OUTPUT
+        ),
+    ] = 20.0,
+    live: Annotated[
+        bool,
+        typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
+    ] = False,
+    store: StoreOption = STORE,
+) -> None:
+    """Measure how fast each known bug is found.
+
+    Each bug of the zoo is switched on in turn, and clusters with it are run until a checker
+    reports it. Correct nodes are run as a control.
+    """
+    chosen = ZooOptions(
+        bugs=tuple(bugs or ()),
+        hunts=hunts,
+        runs=runs,
+        seconds=budget,
+        jobs=jobs,
+        explore=explore,
+        json=json,
+        golden=golden,
+        shrink_seconds=shrink_budget,
+        live=live,
+    )
+    raise typer.Exit(run_zoo(chosen, store))
+
+
+use_our_commands(app)
+
+if __name__ == "__main__":
+    main(app)
