@@ -22,4 +22,4 @@ if __name__ == "__main__":
     print("The report is in", verdict.write_report("stale.html"))
 
     # Sequential consistency lets Eve lag behind.
-    assert hearsay.check([*OPERATIONS, STALE], model="register", condition="sequential")
+    assert hearsay.check([*OPERATIONS, STALE], model="register", consistency_model="sequential")

@@ -1,7 +1,7 @@
 """Two faults of a system's own: one that happens at once, and one that holds and is undone.
 
 python examples/faults.py
-hearsay faults --system examples/faults.py
+hearsay list faults --system examples/faults.py
 """
 
 import sys

@@ -13,7 +13,7 @@ from typing import Final, Literal, TypeAlias
 from hearsay.errors import BadInput
 
 Unit: TypeAlias = Literal["s", "ms"]
-"""The unit of an option, in which a bare number is meant."""
+"""The unit in which an option keeps its value."""
 
 _SECOND: Final = 10**9
 _NANOSECONDS: Final = {
@@ -34,7 +34,9 @@ _NAMES: Final = {"s": "seconds", "ms": "milliseconds"}
 
 
 def parse_duration(value: object, unit: Unit = "s") -> float:
-    """Return a duration in ``unit``.  A number, also as text, is in that unit already.
+    """Return a duration in ``unit``.  A bare number means seconds.
+
+    If ``unit`` is "ms", a bare number is refused: nobody could tell which unit was meant.
 
     Raises:
         BadInput: The value is no duration, or a negative one.  The message does not name the option
@@ -44,8 +46,10 @@ def parse_duration(value: object, unit: Unit = "s") -> float:
         number = float(time / _NANOSECONDS[unit])
     else:
         number = _number(value)
+        if unit == "ms" and 0 <= number < math.inf:
+            raise BadInput(f"{value} needs a unit: write {value}ms or {value}s")
     if not math.isfinite(number):
-        forms = f"30s, 5m, 1h30m or 250ms, or as a number of {_NAMES[unit]}"
+        forms = "30s, 5m, 1h30m or 250ms" + (", or as a number of seconds" if unit == "s" else "")
         raise BadInput(f"{value!r} is not a duration; write it like {forms}")
     if number < 0:
         raise BadInput(f"{value} is negative, but a duration cannot be")

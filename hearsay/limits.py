@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.durations import Unit, parse_duration, whole_duration
+from hearsay.durations import parse_duration, whole_duration
 from hearsay.errors import BadInput
 from hearsay.histories.quantities import by_number
 from hearsay.histories.spelling import did_you_mean
@@ -68,7 +68,7 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "failures": AllowedRange(1, SEEDS_MAX),
     "runs": AllowedRange(1, SEEDS_MAX),
     "until": AllowedRange(0, 7 * _DAY_S, " seconds"),
-    "seconds": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
+    "budget": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
     "staleness-max": AllowedRange(0, 365 * _DAY_S, " seconds"),
     "within": AllowedRange(0, _INTEGER_MAX, " ms"),
     "first": AllowedRange(0, _INTEGER_MAX),
@@ -97,14 +97,9 @@ def read_duration(name: str, value: object) -> float:
     try:
         if name == "timeout":
             return whole_duration(value, "ms")
-        return parse_duration(value, unit_of(name))
+        return parse_duration(value, "ms" if name == "within" else "s")
     except BadInput as error:
         raise BadInput(f"--{name}: {error}") from error
-
-
-def unit_of(name: str) -> Unit:
-    """Return the unit of a bare number for the option ``name``, which takes a duration."""
-    return "ms" if LIMITS.get(name, _OTHER).unit == " ms" else "s"
 
 
 def not_a_bug(name: str, known: Iterable[str]) -> str:

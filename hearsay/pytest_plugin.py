@@ -14,7 +14,7 @@
         hearsay_live()
 
 A test fails if its run is invalid or inconclusive.  The report of the test then shows the
-evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay show latest-failed``.
+evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay explain``.
 The marker only gives options, so a marked test also fails if it makes no run.
 """
 

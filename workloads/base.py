@@ -51,7 +51,7 @@ class Workload:
                 return [ListNames()]
 
     List it in your system, ``workloads = (Names(),)``, or name it with ``--workload
-    names.py:Names``.  ``hearsay workloads --system names.py`` prints it, with its docstring.
+    names.py:Names``.  ``hearsay list workloads --system names.py`` prints it, with its docstring.
 
     An attribute that your class declares with a type and a value is an option: ``--option
     letters=xyz`` changes it on a copy, before any method is called.  See also ``option``.
@@ -62,7 +62,7 @@ class Workload:
         name: The name for ``--workload`` and for the folder of its runs: letters, digits, "-" and
             "_".  By default the name of the class, such as "job-queue" for ``JobQueue``.
         model: A ``Model``, or a name from ``hearsay models``: the history must be linearizable for
-            it, or satisfy ``--condition``.
+            it, or satisfy ``--consistency-model``.
             Like ``checkers``, it may be a property that depends on options.
         checkers: Functions that take the ``History`` and yield or return its anomalies; see
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is

@@ -49,7 +49,7 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
 
     Args:
         default: The value if nobody sets one.
-        meaning: A few words, which ``hearsay workloads NAME`` prints.
+        meaning: A few words, which ``hearsay list workloads NAME`` prints.
         least: The smallest value, if it is a number.
         most: The largest value, if it is a number.
     """
@@ -176,7 +176,8 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
         if not equals:
             raise BadOption(typed, "has no value; write NAME=VALUE")
         if name not in by_name:
-            raise BadOption(typed, f"unknown option; {list_options(typed, what, by_name)}")
+            there = list_options(typed, what, by_name)
+            raise BadOption(typed, f"unknown option; {there} (--set sets those of the system)")
         if name in settings:
             raise BadOption(typed, "is given twice; give it once")
         parsed = by_name[name].parse(value)

@@ -180,14 +180,12 @@ class _Survey:
         if _IMPATIENT & self._options.workload_options.keys():
             timeouts = [usual]
         contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
-        promise = (
-            self._options.condition or self._options.consistency_model or self._system.promises
-        )
+        promise = self._options.consistency_model or self._system.promises
         if any(word in promise for word in _STICKY):
             self._left_out[f"{promise} holds only at one node"].append("roaming clients")
             contacts = []
         return {
-            TIMEOUT: tuple(map(str, dict.fromkeys(timeouts))),
+            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts)),
             # Such programs are exercises, not databases; a flood would only starve them.
             RATE: _RATES[:1] if entry is not None and entry.has_one_workload else _RATES,
             CLIENTS: tuple(contacts),

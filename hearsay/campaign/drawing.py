@@ -92,7 +92,7 @@ class _Theme:
 _PLAIN: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
 _DENSE: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
-_PATIENT: Final = {TIMEOUT: str(LONG_TIMEOUT_MS), CLIENTS: "pinned", RATE: "100"}
+_PATIENT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _ALONE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
 _CALM: Final = _Theme(6, always=_PLAIN, at_first={CLIENTS: "roaming", RATE: "400"})
 _THEMES: Final = (

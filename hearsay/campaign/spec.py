@@ -315,9 +315,7 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         value = getattr(spec.budget, name)
         if value is not None and value < (name not in {"shrink_seconds", "groups", "reruns"}):
             yield ("budget", name), f"{value:g} is too small"
-        elif value and (
-            problem := LIMITS["seconds" if "second" in name else "runs"].problem(value)
-        ):
+        elif value and (problem := LIMITS["budget" if "second" in name else "runs"].problem(value)):
             yield ("budget", name), problem
     total = 0
     for number, matrix in enumerate(spec.matrix):

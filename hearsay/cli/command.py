@@ -11,6 +11,7 @@ from hearsay.cli.help import help_of, usage_of
 from hearsay.exit_codes import ExitCode
 from hearsay.histories.spelling import did_you_mean
 from hearsay.limits import check_number
+from hearsay.old_names import OLD_COMMANDS
 
 
 def use_our_commands(part: typer.Typer) -> None:
@@ -39,7 +40,11 @@ class _Helpful:
             if hasattr(error, "possibilities"):
                 refusal: Any = error
                 flags = [it for one in ctx.command.get_params(ctx) for it in one.opts if "--" in it]
-                ctx.fail(_no_such("option", refusal.option_name, flags))
+                name = refusal.option_name
+                # A command that lacks the new option never had the old one.
+                if OLD_COMMANDS.get(name) in ("", *flags):
+                    ctx.fail(_gone(name))
+                ctx.fail(_no_such("option", name, flags))
             raise
 
 
@@ -68,8 +73,17 @@ class CommandGroup(_Helpful, TyperGroup):
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the subcommand that ``args`` begin with; suggest one if there is none."""
         if args[0] not in self.commands and not ctx.resilient_parsing:
+            # The program itself may have another name, such as "python -m hearsay".
+            typed = " ".join(["hearsay", *([ctx.info_name] if ctx.parent else []), args[0]])
+            if typed in OLD_COMMANDS:
+                ctx.fail(_gone(typed))
             ctx.fail(_no_such("command", args[0], [*self.commands, "--help"]))
         return super().resolve_command(ctx, args)
+
+
+def _gone(name: str) -> str:
+    new = OLD_COMMANDS[name]
+    return f"{name!r} is now {new!r}." if new else f"{name!r} no longer exists."
 
 
 def _no_such(what: str, name: str, known: list[str]) -> str:

@@ -85,7 +85,6 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "system": complete_system,
     "network": one_of("runs.resolve:NETWORKS"),
     "reads": one_of("runs.resolve:READS"),
-    "condition": one_of("judging.check_spec:CONDITIONS"),
-    "consistency-model": one_of("checker.consistency_models:IMPLIES"),
+    "consistency-model": one_of("judging.check_spec:CONSISTENCY_MODELS"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

@@ -33,7 +33,7 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     """Print a summary of a run, and return its exit code.
 
     ``more`` holds extra lines to print at the end.  For an invalid run, the output is cut to fit on
-    one screen; ``hearsay show`` and ``hearsay explain`` print the full details.
+    one screen; ``hearsay explain`` prints the full details.
     """
     verdict = run.overall
     is_invalid = isinstance(verdict, Invalid)

@@ -13,7 +13,6 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from hearsay.limits import unit_of
 from hearsay.runs.options import CHECKING, CLIENTS, DURATION, FAULTS, ONLY_BUILT_IN, RUN, SYSTEM
 
 YOUR_SYSTEM: Final = "Your system"
@@ -22,6 +21,7 @@ BUILT_IN_CLUSTER: Final = "The built-in cluster"
 READING: Final = "Reading the file"
 TRANSACTIONS: Final = "Checking transactions"
 SELECTING: Final = "Selecting"
+OPERATIONS: Final = "Selecting operations"
 DELETING: Final = "Deleting"
 CAMPAIGN: Final = "The campaign"
 WORKERS: Final = "Workers"
@@ -30,7 +30,7 @@ OUTPUT: Final = "Output"
 _HEADINGS: Final = (
     *(YOUR_SYSTEM, HISTORIES, BUILT_IN_CLUSTER, "Commands", "Arguments"),
     *(CAMPAIGN, WORKERS, SYSTEM, RUN, CLIENTS, FAULTS, CHECKING, TRANSACTIONS, READING),
-    *(SELECTING, DELETING, "Options", OUTPUT, ONLY_BUILT_IN),
+    *(SELECTING, OPERATIONS, DELETING, "Options", OUTPUT, ONLY_BUILT_IN),
 )
 """All headings, in the order in which they are shown."""
 
@@ -41,7 +41,7 @@ _TERM_MAX: Final = 22
 
 _DURATIONS: Final = (
     f"A {DURATION} is written like 30s, 5m, 1h30m or 250ms. A bare number means seconds, unless the"
-    " option says otherwise."
+    " option needs a unit."
 )
 _UNBROKEN: Final = re.compile(r"'hearsay [^']{1,30}'|\[default: \S+|(?<=[:,] )\d \w+")
 """Phrases that stay on one line: a command, the start of a default, an exit code."""
@@ -92,7 +92,7 @@ def _meaning(parameter: Any) -> str:
     if default is None or isinstance(default, bool):
         return str(parameter.help)
     if parameter.metavar == DURATION:
-        default = f"{default:g}{unit_of(parameter.opts[0].lstrip('-'))}"
+        default = f"{default:g}s"
     return f"{parameter.help} [default: {default}]"
 
 

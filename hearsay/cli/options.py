@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
@@ -22,7 +21,7 @@ from hearsay.cli.help import (
     SELECTING,
     TRANSACTIONS,
 )
-from hearsay.limits import read_duration, unit_of
+from hearsay.limits import read_duration
 from hearsay.runs.options import CHECKING, DURATION, OPTIONS, RunOption
 
 EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."
@@ -53,15 +52,6 @@ TargetArgument = Annotated[
         autocompletion=complete_run,
     ),
 ]
-ConditionOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Consistency condition to check: linearizable, sequential, regular, safe, "
-        "monotonic-reads or bounded-staleness.  [default: linearizable]",
-        autocompletion=OF_OPTIONS["condition"],
-        rich_help_panel=CHECKING,
-    ),
-]
 JobsOption = Annotated[
     int, typer.Option(help="Number of processes; 0: one for each core.", metavar="N")
 ]
@@ -74,7 +64,7 @@ CheckJobsOption = Annotated[
 StalenessOption = Annotated[
     float | None,
     duration_option(
-        help="Time that a read may lag behind, with --condition bounded-staleness.",
+        help="Time that a read may lag behind, with --consistency-model bounded-staleness.",
         rich_help_panel=CHECKING,
     ),
 ]
@@ -128,7 +118,7 @@ WorkloadOption = Annotated[
     str | None,
     typer.Option(
         help="Workload whose checkers judge the file, such as append, bank or kafka "
-        "('hearsay workloads' lists them; names of other tools, such as rw-register, "
+        "('hearsay list workloads' lists them; names of other tools, such as rw-register, "
         "work, too).",
         autocompletion=complete_workload,
         rich_help_panel=CHECKING,
@@ -137,11 +127,12 @@ WorkloadOption = Annotated[
 ConsistencyOption = Annotated[
     list[str] | None,
     typer.Option(
-        help="Consistency model that transactions must satisfy. Can be given several times. "
-        "[default: strict-serializable]",
+        help="Guarantee to check. For single objects: linearizable (the default), sequential, "
+        "regular, safe, monotonic-reads or bounded-staleness. For transactions: "
+        "strict-serializable (the default) or another level; these can be given several times.",
         autocompletion=OF_OPTIONS["consistency-model"],
         metavar="MODEL",
-        rich_help_panel=TRANSACTIONS,
+        rich_help_panel=CHECKING,
     ),
 ]
 SequentialKeysOption = Annotated[
@@ -168,7 +159,7 @@ DrawOption = Annotated[
         rich_help_panel=TRANSACTIONS,
     ),
 ]
-SecondsOption = Annotated[
+BudgetOption = Annotated[
     float,
     duration_option(help="Stop checking a history after this time.", rich_help_panel=CHECKING),
 ]
@@ -202,10 +193,10 @@ AroundOption = Annotated[
     ),
 ]
 WithinOption = Annotated[
-    float,
+    float | None,
     duration_option(
-        help="Time to show before and after the moment that --around selects; a bare number "
-        "means milliseconds.",
+        help="Time to show before and after the moment that --around selects; it needs a unit. "
+        "[default: 100ms]",
         rich_help_panel=SELECTING,
     ),
 ]
@@ -278,15 +269,14 @@ def _parameter(option: RunOption, *, has_default: bool) -> inspect.Parameter:
     # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
     described = option.help
     if has_default and option.default:
-        unit = unit_of(option.name) if option.metavar == DURATION else ""
+        unit = option.unit.strip() if option.metavar == DURATION else ""
         described += f" [default: {option.format_value(option.default)}{unit}]"
-    typed_as = str if option.typed_as == int | str else option.typed_as  # Typer takes no unions.
-    declare: Any = partial(typer.Option, metavar=option.metavar)
-    if option.metavar == DURATION:
-        typed_as, declare = float, duration_option
+    # Typer takes no unions; ``read_options`` parses the text.
+    typed_as = str if option.typed_as in (int | str, float | str) else option.typed_as
     kind = bool if option.type is bool else typed_as | None
-    shown = declare(
+    shown = typer.Option(
         f"--{option.name}",
+        metavar=option.metavar,
         help=described,
         rich_help_panel=option.group,
         autocompletion=OF_OPTIONS.get(option.name),

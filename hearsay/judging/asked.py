@@ -8,18 +8,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.checker.base import Checker
-from hearsay.checker.consistency_models import IMPLIES, UNTESTED, model_named
+from hearsay.checker.consistency_models import UNTESTED, model_named
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.errors import BadInput
 from hearsay.judging.check_spec import (
     CONDITIONS,
+    CONSISTENCY_MODELS,
     LINEARIZABLE,
     NOTHING_ASKED,
     CheckOptions,
     as_asked,
-    weaker,
+    unless_default,
 )
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
@@ -45,13 +46,12 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
     Raises:
         BadInput: There is no such workload, condition or model, or they do not fit together.
     """
-    models = () if options.consistency_model is None else (options.consistency_model,)
-    asked = CheckOptions(condition=weaker(options.condition), consistency_models=models)
-    if asked.condition == Condition.BOUNDED_STALENESS.value:
+    asked = CheckOptions(consistency_models=unless_default(options.consistency_model))
+    if options.consistency_model == Condition.BOUNDED_STALENESS.value:
         raise BadInput(
-            "--condition: bounded-staleness needs a bound, which cannot be set for a run;"
-            " check the run's journal afterwards"
-            " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
+            "--consistency-model: bounded-staleness needs a bound, which cannot be set for a run;"
+            " check the run's journal afterwards with 'hearsay check FILE --consistency-model"
+            " bounded-staleness --staleness-max SECONDS'"
         )
     checkers = all_checkers(workload_of(options))
     if asked == NOTHING_ASKED:
@@ -61,7 +61,7 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
 
 
 def with_promise(options: RunOptions, promise: str) -> RunOptions:
-    """Return ``options`` with the condition or consistency model that the system promises.
+    """Return ``options`` with the consistency model that the system promises.
 
     Options that the user has set overrule the promise.
 
@@ -73,7 +73,7 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
     Raises:
         BadInput: The guarantee is unknown, or does not apply to this workload.
     """
-    if not promise or options.condition or options.consistency_model:
+    if not promise or options.consistency_model:
         return options
     condition = promise if promise in CONDITIONS else None
     model = None
@@ -81,7 +81,7 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
         try:
             model = model_named(promise)
         except KeyError:
-            known = ", ".join((*CONDITIONS, *IMPLIES))
+            known = ", ".join(CONSISTENCY_MODELS)
             raise BadInput(
                 f"--system: your system promises {promise!r}, which is not a known guarantee;"
                 f" use one of {known}"
@@ -99,15 +99,18 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
                 wanted = condition or _SINGLE.get(model or "")
                 if wanted is None:
                     raise _says_nothing(options, promise, "single objects", "mini")
-                return options if wanted == LINEARIZABLE else replace(options, condition=wanted)
+                return (
+                    options
+                    if wanted == LINEARIZABLE
+                    else replace(options, consistency_model=wanted)
+                )
             case _:
                 pass
     return options
 
 
 def _says_nothing(options: RunOptions, promise: str, about: str, fitting: str) -> BadInput:
-    option = "--consistency-model" if about == "transactions" else "--condition"
     return BadInput(
         f"--workload {options.workload}: the system promises {promise}, which says nothing about"
-        f" {about}; try --workload {fitting}, or use {option} to choose what to check"
+        f" {about}; try --workload {fitting}, or use --consistency-model to choose what to check"
     )

@@ -49,6 +49,8 @@ LINEARIZABLE: Final = "linearizable"
 CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition))
 CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
 """The consistency conditions that can be checked for every model, not only for registers."""
+CONSISTENCY_MODELS: Final = tuple(dict.fromkeys((*CONDITIONS, *IMPLIES)))
+"""The values of ``--consistency-model``: for single objects, and then for transactions."""
 UNKNOWN: Final = "unknown"
 """The value of ``--initial`` that allows the objects to begin in any state."""
 
@@ -67,10 +69,10 @@ class CheckOptions:
         checkers: Functions that judge, too; or alone, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
-        condition: "linearizable", or a weaker condition; ``None`` if the user named none.
         staleness_max_seconds: The staleness that a read may have, for bounded staleness.
         jobs: The number of keys that are searched in parallel.
-        consistency_models: The isolation that transactions must have, such as "serializable".
+        consistency_models: One condition for single objects, such as "sequential"; or the isolation
+            levels that transactions must have, such as "serializable".
         sequential_keys, linearizable_keys: True if the transaction checker may assume that each key
             by itself is sequentially consistent, or linearizable.
     """
@@ -80,7 +82,6 @@ class CheckOptions:
     checkers: tuple[CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
-    condition: str | None = None
     staleness_max_seconds: float | None = None
     jobs: int = 1
     consistency_models: tuple[str, ...] = ()
@@ -90,8 +91,9 @@ class CheckOptions:
     @property
     def of_transactions(self) -> tuple[str, ...]:
         """Return the names of the transaction-only options that the user has set."""
+        levels = [name for name in self.consistency_models if _is_only_of_transactions(name)]
         given = {
-            "--consistency-model": self.consistency_models,
+            f"--consistency-model {', '.join(levels)}": levels,
             "--sequential-keys": self.sequential_keys,
             "--linearizable-keys": self.linearizable_keys,
         }
@@ -176,9 +178,9 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
         raise BadInput("--workload and --model: give only one of them")
     if asked.jobs < 1:
         raise BadInput(f"--jobs: {asked.jobs} is too small; it must be at least 1")
-    is_bound = asked.condition == Condition.BOUNDED_STALENESS.value
+    is_bound = Condition.BOUNDED_STALENESS.value in asked.consistency_models
     if asked.staleness_max_seconds is not None and not is_bound:
-        raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
+        raise BadInput("--staleness-max needs --consistency-model bounded-staleness")
     journaled = "" if opened is None else opened.workload
     if asked.checkers:
         others = replace(asked, checkers=())
@@ -282,16 +284,19 @@ def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
 def _condition(
     asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
 ) -> Checker:
-    """Return the checker of ``asked.condition`` (by default linearizability) for ``model``."""
-    name, is_register = asked.condition or LINEARIZABLE, has_values(as_model(model))
+    """Return the checker of the condition that is asked (by default linearizability)."""
+    name, *others = asked.consistency_models or (LINEARIZABLE,)
+    if others:
+        raise BadInput("--consistency-model: give only one for single objects")
+    is_register = has_values(as_model(model))
     if name not in CONDITIONS:
         fitting = known if is_register else CONDITIONS_OF_ALL
-        raise BadInput(f"--condition: {not_one_of(name, fitting)}")
+        raise BadInput(f"--consistency-model: {not_one_of(name, fitting)}")
     if name == LINEARIZABLE:
         return LinearizabilityChecker(model, each=_each(asked.jobs))
     condition = Condition(name)
     if condition is not Condition.SEQUENTIAL and not is_register:
-        raise BadInput(f"--condition: {NoSuchCondition(condition, model.name)}")
+        raise BadInput(f"--consistency-model: {NoSuchCondition(condition, model.name)}")
     staleness_max_ns = round((asked.staleness_max_seconds or 0) * 1e9)
     return WeakerChecker(model, condition, staleness_max_ns=staleness_max_ns)
 
@@ -374,19 +379,17 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
 
 
 def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
-    """Return ``asked``, using the journal's condition and consistency model as defaults."""
-    condition = asked.condition
-    if condition is None and isinstance(opened.condition, str):
-        condition = weaker(opened.condition)
-    models = asked.consistency_models
-    if not models and isinstance(opened.consistency_model, str):
-        models = (opened.consistency_model,)
-    return replace(asked, condition=condition, consistency_models=models)
+    """Return ``asked``, using the journal's consistency model as the default."""
+    models = asked.consistency_models or unless_default(opened.consistency_model or None)
+    return replace(asked, consistency_models=models)
 
 
-def weaker(condition: str | None) -> str | None:
-    """Return ``condition``, or ``None`` if it is the default, "linearizable"."""
-    return None if condition == LINEARIZABLE else condition
+def unless_default(model: str | None) -> tuple[str, ...]:
+    """Return a run's consistency model as ``CheckOptions`` takes it.
+
+    "linearizable" is left out: it means the strictest guarantee, which is the default anyway.
+    """
+    return () if model is None or model == LINEARIZABLE else (model,)
 
 
 def as_asked(
@@ -419,17 +422,15 @@ def _as_asked(name: str, checker: Checker, asked: CheckOptions, known: Sequence[
             )
         case LinearizabilityChecker(model=model):
             return _condition(asked, model, known)
-        case _ if asked.condition is not None:
-            raise BadInput(f"--workload {name} has its own condition; leave out --condition")
+        case _ if asked.consistency_models:
+            raise BadInput(
+                f"--workload {name} has its own condition; leave out --consistency-model"
+            )
         case _:
             return checker
 
 
 def _of_transactions(checker: TransactionChecker, asked: CheckOptions) -> Checker:
-    if asked.condition is not None:
-        raise BadInput(
-            "--condition is for single objects; for transactions use --consistency-model"
-        )
     if (asked.sequential_keys or asked.linearizable_keys) and KINDS[checker.workload].lists:
         raise BadInput(
             "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
@@ -446,5 +447,15 @@ def _consistency_model(name: str) -> str:
     try:
         return model_named(name)
     except KeyError:
-        known = (*IMPLIES, *ALIASES)
-        raise BadInput(f"--consistency-model: {not_one_of(name, known)}") from None
+        problem = not_one_of(name, (*IMPLIES, *ALIASES))
+        if name in CONDITIONS:
+            problem = f"{name} is for single objects, not for transactions"
+        raise BadInput(f"--consistency-model: {problem}") from None
+
+
+def _is_only_of_transactions(name: str) -> bool:
+    try:
+        model_named(name)
+    except KeyError:
+        return False
+    return name not in CONDITIONS

@@ -82,16 +82,15 @@ def check(
     checkers: Iterable[CheckerFunction] = (),
     options: Mapping[str, object] | Sequence[str] = (),
     initial: object = UNSET,
-    condition: str | None = None,
-    staleness_max: float | str | None = None,
     consistency_model: str | Sequence[str] = (),
+    staleness_max: float | str | None = None,
     sequential_keys: bool = False,
     linearizable_keys: bool = False,
     format: str | None = None,  # noqa: A002  Users know it by this name.
     time_unit: str | None = None,
     rename: Mapping[str, str] | None = None,
     jobs: int = 1,
-    seconds: float | str = CHECK_SECONDS,
+    budget: float | str = CHECK_SECONDS,
     report: bool | str | PathLike[str] | None = None,
     draw: str | PathLike[str] | None = None,
     store: str | PathLike[str] = "runs",
@@ -144,11 +143,10 @@ def check(
         options: The options of the workload, as for `--option`.
         initial: The contents of the objects at the beginning: one value for all, a dict by key,
             `None` if they were empty, or "unknown" to accept whatever was read first.
-        condition: "linearizable", "sequential", "regular", "safe", "monotonic-reads" or
-            "bounded-staleness".
+        consistency_model: For single objects "linearizable", "sequential", "regular", "safe",
+            "monotonic-reads" or "bounded-staleness".  For transactions the isolation that they must
+            have, such as "serializable"; or several.
         staleness_max: The seconds by which a read may be stale, for "bounded-staleness".
-        consistency_model: The isolation that transactions must have, such as "serializable"; or
-            several.
         sequential_keys: Assume that each register in transactions is sequentially consistent.
         linearizable_keys: Assume that each register in transactions is linearizable.
         format: The format of the file; by default it is detected.  For a directory of traces,
@@ -156,7 +154,7 @@ def check(
         time_unit: The unit of the times: "s", "ms", "us" or "ns"; by default it is guessed.
         rename: Names of calls in the history, each with the name to read it as.
         jobs: Search this many keys in parallel.
-        seconds: The verdict is inconclusive if checking takes longer than this: 30, or "5m".
+        budget: The verdict is inconclusive if checking takes longer than this: 30, or "5m".
         report: Write the HTML report to this path, or beside the file if it is `True`.  A stored
             run that is judged by its own options gets a new report and verdict unless it is
             `False`.
@@ -172,7 +170,7 @@ def check(
         UnreadableHistory: The file cannot be read.
     """
     use_kernel_cache()
-    seconds = read_duration("seconds", seconds)
+    seconds = read_duration("budget", budget)
     staleness_max = None if staleness_max is None else read_duration("staleness-max", staleness_max)
     _require_sane(format, time_unit, seconds, staleness_max)
     asked = CheckOptions(
@@ -181,7 +179,6 @@ def check(
         checkers=_functions(checkers),
         options=_settings(options),
         initial=_as_typed(initial),
-        condition=condition,
         staleness_max_seconds=staleness_max,
         jobs=jobs,
         consistency_models=_several(consistency_model),
@@ -189,7 +186,7 @@ def check(
         linearizable_keys=linearizable_keys,
     )
     progress = progress or CheckProgress()
-    budget = budget_of(seconds, progress)
+    limits = budget_of(seconds, progress)
     source = _source_of(history, Path(store))
     if isinstance(source, str):
         from hearsay.library.judged_run import judge_run, own_workload_of
@@ -198,7 +195,7 @@ def check(
         runs = RunStore(Path(store))
         run = runs.find(source)
         if asked == NOTHING_ASKED and not (format or time_unit or rename or draw):
-            judged = judge_run(runs, run, budget, writes=report is not False)
+            judged = judge_run(runs, run, limits, writes=report is not False)
             return _with_report(judged, report) if isinstance(report, str | PathLike) else judged
         if asked.model is None and asked.workload is None:
             asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
@@ -208,8 +205,8 @@ def check(
 
         if asked != NOTHING_ASKED or format in FORMATS or time_unit or rename or draw:
             raise BadInput(f"{source} holds traces; options for histories do not apply")
-        judgement = judge_traces(source, budget, are_complete=format == COMPLETE_TRACES)
-        page = source / "report.html" if report is True else report
+        judgement = judge_traces(source, limits, are_complete=format == COMPLETE_TRACES)
+        page = report_of(source) if report is True else report
         judgement = replace(judgement, command=command)
         return _with_report(judgement, page) if page else judgement
     if format == COMPLETE_TRACES:
@@ -226,13 +223,20 @@ def check(
             raise BadInput(f"--draw works only for transactions, and {spec.name} has none")
         reading = _read(name, partial(read, time_unit=time_unit), rename or {}, spec)
     progress.judging(len(reading.history.ops))
-    budget = replace(budget, bytes_max=budget.bytes_max // jobs)
-    judgement = replace(_judge_alternatives(name, reading, asked, spec, budget), command=command)
+    limits = replace(limits, bytes_max=limits.bytes_max // jobs)
+    judgement = replace(_judge_alternatives(name, reading, asked, spec, limits), command=command)
     if draw is not None:
-        _draw_cycles(spec, judgement.history, replace(budget, explaining=None), Path(draw))
+        _draw_cycles(spec, judgement.history, replace(limits, explaining=None), Path(draw))
     if report is True:
-        report = f"{_place_of(source)}.report.html"
+        report = report_of(source if isinstance(source, Path) else Path("history"))
     return _with_report(judgement, report) if report else judgement
+
+
+def report_of(source: Path) -> Path:
+    """Return where the report of a file or of traces goes; a pipe's is in the current directory."""
+    if source.is_dir() and traces_in(source):
+        return source / "report.html"
+    return Path(f"{source.name if is_pipe(source) else source}.report.html")
 
 
 def _require_sane(
@@ -242,7 +246,7 @@ def _require_sane(
         raise BadInput(f"--format: {not_one_of(format_, (*FORMATS, COMPLETE_TRACES))}")
     if time_unit is not None and time_unit not in UNITS:
         raise BadInput(f"--time-unit: {not_one_of(time_unit, UNITS)}")
-    check_number("seconds", seconds)
+    check_number("budget", seconds)
     check_number("staleness-max", staleness_max or 0)
 
 
@@ -295,13 +299,6 @@ def _source_of(history: object, store: Path) -> Path | str | History | Sequence[
             f"history: {history!r:.60} is not a path, a History, or a list of Op objects or dicts"
         )
     return list(history)
-
-
-def _place_of(source: object) -> str:
-    """Return the path beside which a report goes; that of a pipe is in the current directory."""
-    if not isinstance(source, Path):
-        return "history"
-    return source.name if is_pipe(source) else str(source)
 
 
 class _Renamed(dict[str, str]):

@@ -111,8 +111,8 @@ def run(
         **options: The other options of `hearsay run`, with underscores for dashes and the same
             defaults: `workload` (a name, or a `Workload`), `faults` ("kill,pause", or a list),
             `time` (seconds, or "5m"), `nodes`, `concurrency`, `rate` (operations a second),
-            `timeout` (milliseconds, or "2s"), `seed`, `at_once`, `at_events`, `schedule`,
-            `network`, `condition`, `consistency_model`, `client_processes`; `options` (a dict) for
+            `timeout` ("2s", "500ms"), `seed`, `at_once`, `at_events`, `schedule`,
+            `network`, `consistency_model`, `client_processes`; `options` (a dict) for
             the workload, and `set` (a dict) for the system.
 
     Returns:

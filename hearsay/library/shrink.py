@@ -50,7 +50,7 @@ JOBS_MAX: Final = 8
 TROUBLES_MAX: Final = 8
 """Shrinking ends when this many trials in a row had no verdict."""
 
-_NO_TIME: Final = "reached the --seconds limit"
+_NO_TIME: Final = "reached the --budget limit"
 _SCRATCH: Final = ".hearsay-trials-"
 
 

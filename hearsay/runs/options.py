@@ -23,7 +23,7 @@ ALL: Final = "all"
 """The value of ``--faults`` that stands for every kind that the system supports."""
 
 DURATION: Final = "DURATION"
-"""The metavar of options that take "30s" or "5m", as well as a number in their own unit."""
+"""The metavar of options that take "30s" or "5m"."""
 
 # The headings under which ``--help`` lists options.
 SYSTEM: Final = "The system"
@@ -108,8 +108,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     workload: Annotated[
         str,
         RunOption(
-            help="Workload that clients run: a name ('hearsay workloads' lists them), or your own "
-            "as FILE.py:NAME.",
+            help="Workload that clients run: a name ('hearsay list workloads' lists them), or your "
+            "own as FILE.py:NAME.",
             plural="workloads",
             group=CLIENTS,
         ),
@@ -122,7 +122,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         str,
         RunOption(
             help="System to test: your own, as FILE.py, FILE.py:NAME or MODULE:NAME; or one that "
-            "comes with Hearsay ('hearsay systems' lists them).",
+            "comes with Hearsay ('hearsay list systems' lists them).",
             only_live=True,
             group=SYSTEM,
         ),
@@ -147,20 +147,12 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             metavar="KIND",
         ),
     ] = None
-    condition: Annotated[
-        str | None,
-        RunOption(
-            help="Condition that single objects must satisfy: linearizable, sequential, regular, "
-            "safe or monotonic-reads.  [default: what your system promises, or linearizable]",
-            only_live=True,
-            group=CHECKING,
-        ),
-    ] = None
     consistency_model: Annotated[
         str | None,
         RunOption(
-            help="Consistency model that transactions must satisfy, such as snapshot-isolation.  "
-            "[default: what your system promises, or strict-serializable]",
+            help="Guarantee to check: for single objects linearizable, sequential, regular, safe "
+            "or monotonic-reads; for transactions a level such as snapshot-isolation.  "
+            "[default: what your system promises, or the strictest]",
             only_live=True,
             group=CHECKING,
             metavar="MODEL",
@@ -172,7 +164,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     faults: Annotated[
         tuple[str, ...],
         RunOption(
-            help="Kinds of faults, separated by commas ('hearsay faults' lists them), or all, "
+            help="Kinds of faults, separated by commas ('hearsay list faults' lists them), or all, "
             "or none.",
             metavar="KIND,...",
             group=FAULTS,
@@ -244,7 +236,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     operation_timeout_ms: Annotated[
         int,
         RunOption(
-            help="Time that a client waits for an answer; a bare number means milliseconds.",
+            help="Time that a client waits for an answer; it needs a unit.",
             name="timeout",
             unit=" ms",
             group=CLIENTS,
@@ -262,8 +254,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     workload_options: Annotated[
         dict[str, int | str],
         RunOption(
-            help="Set an option of the workload or of its clients ('hearsay workloads NAME' lists "
-            "them). Can be given several times.",
+            help="Set an option of the workload or of its clients ('hearsay list workloads NAME' "
+            "lists them). Can be given several times.",
             name="option",
             plural="options",
             metavar="NAME=VALUE",
@@ -349,7 +341,7 @@ def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
                 for name, setting in settings.items():
                     yield option, f"{name}={setting}"
             case value:
-                yield option, option.format_value(value)
+                yield option, option.format_value(value) + ("ms" if option.unit == " ms" else "")
 
 
 def as_arguments(given: GivenOptions) -> Iterator[str]:

@@ -18,6 +18,7 @@ from hearsay.histories.spelling import not_one_of
 from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
 from hearsay.loading import names_code
 from hearsay.nemesis.schedule import Schedule
+from hearsay.old_names import OLD_COMMANDS
 from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions
 from hearsay.system_table import BUILT_IN, bugs_of, check_nodes
 from hearsay.user_workloads import absolute, load_workload
@@ -49,6 +50,8 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     given: dict[str, Any] = {}
     for name, value in typed.items():
         if name not in known:
+            if new := new_name_of(name):
+                raise BadInput(f"option {name!r} is now {new!r}")
             there = sorted(one.identifier for one in OPTIONS.values())
             raise BadInput(f"option {not_one_of(name, there)}")
         is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
@@ -74,6 +77,12 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     if preset:
         given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
+
+
+def new_name_of(old: str) -> str:
+    """Return the name in Python and TOML of a run's option that was renamed, or ""."""
+    option = OPTIONS.get(OLD_COMMANDS.get(f"--{old}", "").removeprefix("--"))
+    return "" if option is None else option.identifier
 
 
 def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
@@ -207,7 +216,6 @@ def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
         workload_place=options.workload_place or UNSET,
         options=options.workload_options,
         faults=faults,
-        condition=options.condition or UNSET,
         consistency_model=options.consistency_model or UNSET,
     )
 

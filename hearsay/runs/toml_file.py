@@ -12,6 +12,7 @@ from hearsay.durations import parse_duration
 from hearsay.errors import BadInput
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
+from hearsay.runs.resolve import new_name_of
 
 Value = TypeVar("Value")
 
@@ -45,7 +46,9 @@ class TomlFile:
                 raise self.wrong(error.field, error.problem) from error
             raise BadInput(f"{self.path}:{error.line}: not TOML: {error.problem}") from error
         except msgspec.ValidationError as error:
-            raise self.wrong(*misfit_of(error, kind)) from error
+            field, problem = misfit_of(error, kind)
+            new = new_name_of(str(field[-1])) if field else ""
+            raise self.wrong(field, f"is now {new!r}" if new else problem) from error
 
     def wrong(self, field: Field, problem: str) -> BadInput:
         """Return the error to raise for ``problem``; it names the file, the line and the field."""

@@ -132,7 +132,8 @@ def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
         value = getattr(options, option.field)
         is_set = value not in (option.default, {}) or option.name in spelled
         if is_set and option.name not in ("system", "workload", "nodes", "faults"):
-            yield option.plural if option.name == "option" else option.identifier, value
+            name = option.plural if option.name == "option" else option.identifier
+            yield name, f"{value}ms" if option.name == "timeout" else value
 
 
 def _is_within(folder: Path, file: str) -> bool:

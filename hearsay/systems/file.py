@@ -125,7 +125,7 @@ def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
     """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
     defaults: dict[str, Any] = {
         "faults": system.default_faults,
-        "timeout": system.default_timeout_ms,
+        "timeout": None if system.default_timeout_ms is None else f"{system.default_timeout_ms}ms",
     }
     if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
         defaults["concurrency"] = nodes  # Each node gets a client.

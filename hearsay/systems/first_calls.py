@@ -35,7 +35,7 @@ class FirstCalls:
         count, first = len(self._mistakes), self._mistakes[0]
         if all(mistake.startswith(NotImplementedError.__name__) for mistake in self._mistakes):
             return (
-                "the client cannot make the calls of this workload ('hearsay workloads' lists"
+                "the client cannot make the calls of this workload ('hearsay list workloads' lists"
                 f" others); the first error was {first}"
             )
         return f"an error in the client ended each of the first {count} calls: {first}"

@@ -13,7 +13,7 @@ class Means:
     """A way to inject faults; ``abilities`` says which faults need which.
 
     Attributes:
-        name: What ``hearsay faults`` prints after "by", such as "a packet switch".
+        name: What ``hearsay list faults`` prints after "by", such as "a packet switch".
         obstacle: Finds out, by trying, why it does not work for a system on this machine, and
             returns that with the remedy: "a sandbox forbids seccomp; leave it".
             It returns ``None`` if it works.  It is called before the run, and only if a fault that

@@ -18,7 +18,7 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 
     ``workload`` and its ``options`` say what the run tested, so that the file can be judged by
     itself; ``workload`` is "" in a journal that no run wrote.  ``faults`` describes each planned
-    fault.  ``condition`` and ``consistency_model`` name the guarantee that the run checked, if it
+    fault.  ``consistency_model`` names the guarantee that the run checked, if it
     differs from the workload's default.  ``workload_place`` says where a user's code defines the
     workload; it is for messages only, since a file must never make Hearsay run code.
     """
@@ -28,7 +28,6 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
     workload_place: str | UnsetType = UNSET
     options: dict[str, int | str] = {}
     faults: tuple[str, ...] = ()
-    condition: str | UnsetType = UNSET
     consistency_model: str | UnsetType = UNSET
 
 

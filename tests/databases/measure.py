@@ -131,7 +131,7 @@ def _campaign(
 ) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
     """Start a campaign in a new store, which is kept; interrupt it if it outlasts the block."""
     store = new_store(f"campaign-{server}")
-    arguments = (*shlex.split(settings), "--seconds", str(seconds), "--store", str(store))
+    arguments = (*shlex.split(settings), "--budget", str(seconds), "--store", str(store))
     _log(f"hearsay campaign {settings}\n    {store}/output.txt")
     with (
         (store / "output.txt").open("wb") as output,

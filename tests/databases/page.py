@@ -69,7 +69,7 @@ def _details(record: Record, finding: Finding) -> Iterator[str]:
         f"hearsay run {finding.control}",
     ]
     if finding.campaign:
-        lines += "# The campaign:", f"hearsay campaign {finding.campaign} --seconds 300"
+        lines += "# The campaign:", f"hearsay campaign {finding.campaign} --budget 5m"
     yield "\n".join(("<!-- not tested -->", "```sh", *lines, "```"))
 
 

@@ -38,7 +38,7 @@ TRIALS: Final = (
     ),
     Trial(
         "--system etcd --set reads=serializable --option clients=roaming --faults partition"
-        " --time 15 --condition linearizable",
+        " --time 15 --consistency-model linearizable",
         "Stale read",
     ),
     Trial(
@@ -70,7 +70,7 @@ TRIALS: Final = (
     Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,skew --time 20"),
     Trial(
-        "--system postgres --nodes 1 --workload set-full --condition linearizable"
+        "--system postgres --nodes 1 --workload set-full --consistency-model linearizable"
         " --faults flip-bit --time 10",
         "lost-element",
     ),
@@ -95,7 +95,7 @@ TRIALS: Final = (
     ),
     Trial(
         "--system postgres --nodes 2 --workload register --faults partition --time 10"
-        " --set reads=replica --condition linearizable",
+        " --set reads=replica --consistency-model linearizable",
         "Stale read",
     ),
     Trial(

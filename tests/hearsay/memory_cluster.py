@@ -149,7 +149,7 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
         seed=seed,
         workload=workload,
         workload_options=settings,
-        condition=condition,
+        consistency_model=condition,
         faults=(),
         time_s=calls / rate_hz,
         rate_hz=rate_hz,
@@ -160,7 +160,7 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
     try:
         checkers_of(run_options)
     except BadInput:  # Not every condition fits every workload.
-        run_options = structs.replace(run_options, condition=None)
+        run_options = structs.replace(run_options, consistency_model=None)
     manners = Manners(
         latency=rng.choice((1, 10, 100)) * MS,
         unanswered=rng.choice((0.0, 0.03, 0.2)),

@@ -25,8 +25,8 @@ from hearsay.runs.resolve import read_options
         (".5h", "s", 1_800),
         ("7d", "s", 604_800),
         ("2.5", "s", 2.5),
-        ("1e3", "ms", 1_000),
-        (7, "ms", 7),
+        ("1e3", "s", 1_000),
+        (7, "s", 7),
     ],
 )
 def test_duration_is_converted_to_the_unit(typed: object, unit: Unit, meant: float) -> None:
@@ -58,6 +58,8 @@ def test_options_of_runs_and_workloads_take_durations() -> None:
     given = read_options(typed)
     assert (given["time_s"], given["operation_timeout_ms"]) == (120, 1_500)
     assert given["workload_options"] == {"hold-ms": 2_000}
+    with pytest.raises(BadInput, match="--timeout: 2 needs a unit"):
+        read_options({"timeout": 2})
     with pytest.raises(BadInput, match="keys-active: '2s' is not a whole number"):
         read_options({"workload": "register", "options": {"keys-active": "2s"}})
 

@@ -26,7 +26,7 @@ from tests.sampling import deep_after
 QUESTIONS: Final = (
     *(CheckOptions(model=name) for name in MODELS),
     *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *PEERS))),
-    *(CheckOptions(model="register", condition=condition) for condition in CONDITIONS),
+    *(CheckOptions(model="register", consistency_models=(condition,)) for condition in CONDITIONS),
 )
 
 CALLS: Final = (
@@ -89,11 +89,11 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
 
 
 def code_of(path: Path, asked: CheckOptions) -> ExitCode:
-    names = ("model", "workload", "condition", "initial")
+    names = ("model", "workload", "initial")
     given = {name: value for name in names if (value := getattr(asked, name)) is not None}
     if given.get("initial", "unknown") != "unknown":
         given["initial"] = json.loads(given["initial"])
-    return check(path, **given).exit_code
+    return check(path, consistency_model=asked.consistency_models, **given).exit_code
 
 
 @pytest.mark.parametrize(
@@ -145,11 +145,11 @@ ALONE: Final = {
         "0: generate-id g: failed (down) [0, 1]",
     ),
     "anything, as somebody writes": (
-        CheckOptions(model="register", condition="safe"),
+        CheckOptions(model="register", consistency_models=("safe",)),
         "0: write a 1 [0, 9]\n1: read a -> 7 [2, 3]",
     ),
     "the first read of each process": (
-        CheckOptions(model="register", condition="monotonic-reads"),
+        CheckOptions(model="register", consistency_models=("monotonic-reads",)),
         "0: write a 1 [0, 1]\n1: read a -> 1 [2, 3]",
     ),
 }

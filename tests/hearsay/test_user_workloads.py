@@ -154,7 +154,7 @@ def test_run_is_judged_again_by_the_file_that_it_names(
     file.unlink()
     code, said = command("check", latest)
     assert (code, "which should define the workload, does not exist" in said) == (2, True)
-    assert "draw" in command("history", latest)[1]
+    assert "draw" in command("log", latest, "--only", "operations")[1]
     assert "large-ticket" in command("explain", latest)[1]
 
 
@@ -185,7 +185,7 @@ def test_log_read_without_its_count_ends_the_run() -> None:
 
 @pytest.mark.usefixtures("file")
 def test_workloads_of_a_system_print_their_calls() -> None:
-    listed = json.loads(command("workloads", "--system", "tickets.py", "--json")[1])
+    listed = json.loads(command("list", "workloads", "--system", "tickets.py", "--json")[1])
     assert [each["name"] for each in listed] == ["queue", "log", "cas-register"]
     assert listed[0]["calls"] == [{"call": "Draw()", "answer": "Ok((int,))"}]
 

@@ -251,7 +251,7 @@ def verdict_of(path: Path, asked: str, **rename: str) -> str:
         initial = rest[1] if rest[1:] else None
         options = CheckOptions(workload=rest[0], initial=initial, options=tuple(rest[2:]))
     elif rest:
-        options = CheckOptions(model=name, condition=rest[0])
+        options = CheckOptions(model=name, consistency_models=(rest[0],))
     spec = check_spec_of(options)
     try:
         history = spec.add_initial_state(read_history(path, spec.codec, rename=rename).history)

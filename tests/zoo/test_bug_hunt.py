@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid
+from hearsay.lab.exploration.explorers import plan_of
 from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.checker.verdicts import valid
 from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,
     HuntBudget,
     HuntSummary,
     hunt,
-    plan_of,
     rows_of,
 )
 
@@ -73,5 +72,6 @@ def test_rows_come_in_the_order_of_the_catalogue_with_medians() -> None:
 def test_earliest_visible_failure_is_named_first() -> None:
     lost = Anomaly(kind="lost", source="s", evidence=(1,), explanation="e", at=9)
     dead = Anomaly(kind="dead", source="s", evidence=(), explanation="e", at=4)
-    found = anomalies({"clients": Invalid((lost, lost)), "nodes": Invalid((dead,)), "x": valid()})
+    valid = Valid(Observations(used=1, what="reads"))
+    found = anomalies({"clients": Invalid((lost, lost)), "nodes": Invalid((dead,)), "x": valid})
     assert found == ("nodes: dead", "clients: lost")

@@ -53,7 +53,7 @@ def write_night(given: str | None) -> ExitCode:
 
     if not shutil.which("nox") and not find_spec("nox"):
         steps.append("Install nox: pip install nox")
-    steps.append(f"Try a night of one minute:\n     {_nox(noxfile, Path.cwd())} -- --seconds 60")
+    steps.append(f"Try a night of one minute:\n     {_nox(noxfile, Path.cwd())} -- --budget 1m")
     steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
     lines = (f"{number}. {step}" for number, step in enumerate(steps, start=1))
     print_text("\n".join(("", *remark, "Next:", *lines)))

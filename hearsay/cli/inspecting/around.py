@@ -81,9 +81,3 @@ def _part(
 def _end(history: History, index: int) -> int:
     op = history.op(index)
     return op.invoked if op.completed == FOREVER else op.completed
-
-
-def require_interval(begin_s: float | None, end_s: float | None) -> None:
-    """Raise ``BadInput`` if ``--from`` is later than ``--to``."""
-    if begin_s is not None and end_s is not None and begin_s > end_s:
-        raise BadInput(f"--from: {begin_s:g} s is later than --to, {end_s:g} s")

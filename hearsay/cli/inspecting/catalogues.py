@@ -1,4 +1,4 @@
-"""``hearsay faults``: list the kinds of faults, and say which of them work on a system here."""
+"""``hearsay list faults``: list the kinds of faults, and say which work on a system here."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ from hearsay.report.wrapping import in_rows, rows_of
 from hearsay.runs.pipes import is_pipe
 from hearsay.runs.target import history_file
 
-OPTIONS_FOR_RUNS: Final = ("--seconds", "--json", "--store", "--report")
+OPTIONS_FOR_RUNS: Final = ("--budget", "--json", "--store", "--report")
 """The options of ``check`` that are allowed when the target is a stored run, not a file.
 
 ``--report`` has no effect there: every run gets a report.
@@ -67,8 +67,8 @@ def check_target(
         RunStore(store).find(target)  # An error needs no heading.
         print_text(label.rstrip())
     if not explains:
-        return check_run(target, store, options["seconds"], as_json=as_json)
-    from hearsay.cli.inspecting.show import explain_run
+        return check_run(target, store, options["budget"], as_json=as_json)
+    from hearsay.cli.inspecting.explain import explain_run
 
     return explain_run(target, store, as_json=as_json)
 
@@ -102,7 +102,7 @@ def check_run(name: str, store: Path, seconds: float, *, as_json: bool) -> ExitC
     from hearsay.library.judged_run import JudgedRun
 
     with waiting() as progress:
-        run = check(name, store=store, seconds=seconds, report=not as_json, progress=progress)
+        run = check(name, store=store, budget=seconds, report=not as_json, progress=progress)
     assert isinstance(run, JudgedRun)
     if as_json:
         print_json(run.to_json())

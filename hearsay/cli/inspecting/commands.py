@@ -20,6 +20,7 @@ from hearsay.cli.completion import (
 )
 from hearsay.cli.help import (
     HISTORIES,
+    OPERATIONS,
     SELECTING,
     YOUR_SYSTEM,
 )
@@ -28,8 +29,8 @@ from hearsay.cli.options import (
     STORE,
     AroundOption,
     BeginOption,
+    BudgetOption,
     CheckJobsOption,
-    ConditionOption,
     ConsistencyOption,
     DrawOption,
     EndOption,
@@ -43,8 +44,6 @@ from hearsay.cli.options import (
     PruneOption,
     RenameOption,
     ReportOption,
-    RunArgument,
-    SecondsOption,
     SequentialKeysOption,
     StalenessOption,
     StoreOption,
@@ -57,11 +56,16 @@ from hearsay.cli.options import (
 from hearsay.runs.options import ONLY_BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
+lists = typer.Typer(
+    help="List workloads, faults or systems, or describe one.", rich_markup_mode=None
+)
+app.add_typer(lists, name="list", rich_help_panel=YOUR_SYSTEM)
 
 
 @app.command(
     "explain",
-    help="Explain the verdict on a run or a history file.",
+    help="Explain the verdict on a run or a history file.\n\n"
+    "For a run, its command, statistics and faults come first.",
     rich_help_panel=HISTORIES,
 )
 @app.command(
@@ -84,18 +88,17 @@ def check(
     initial: InitialOption = None,
     file_format: FormatOption = None,
     time_unit: TimeUnitOption = None,
-    condition: ConditionOption = None,
+    consistency_model: ConsistencyOption = None,
     staleness_max: StalenessOption = None,
     jobs: CheckJobsOption = 1,
     workload: WorkloadOption = None,
     option: OptionsOption = None,
     rename: RenameOption = None,
-    consistency_model: ConsistencyOption = None,
     sequential_keys: SequentialKeysOption = False,
     linearizable_keys: LinearizableKeysOption = False,
     draw: DrawOption = None,
     report: ReportOption = False,
-    seconds: SecondsOption = 300.0,
+    budget: BudgetOption = 300.0,
     json: JsonOption = False,
     store: StoreOption = STORE,
 ) -> None:
@@ -111,7 +114,6 @@ def check(
         "workload": workload,
         "options": option,
         "initial": UNSET if initial is None else Raw(initial.encode(errors="replace")),
-        "condition": condition,
         "staleness_max": staleness_max,
         "consistency_model": consistency_model,
         "sequential_keys": sequential_keys,
@@ -120,7 +122,7 @@ def check(
         "time_unit": time_unit,
         "rename": renamed_by(rename or ()),
         "jobs": jobs,
-        "seconds": seconds,
+        "budget": budget,
         "report": report,
         "draw": draw,
     }
@@ -136,88 +138,10 @@ def check(
 
 
 @app.command(rich_help_panel=HISTORIES)
-def show(run: RunArgument = "latest", json: JsonOption = False, store: StoreOption = STORE) -> None:
-    """Show the command, faults, statistics and verdict of a run."""
-    from hearsay.cli.inspecting.show import show_run
-
-    raise typer.Exit(show_run(run, store, as_json=json))
-
-
-@app.command(rich_help_panel=HISTORIES)
-def history(
-    target: TargetArgument = "latest",
-    key: Annotated[
-        list[str] | None,
-        typer.Option(help="Show only operations on this key.", rich_help_panel=SELECTING),
-    ] = None,
-    process: Annotated[
-        list[int] | None,
-        typer.Option(
-            help="Show only operations of this process.", metavar="N", rich_help_panel=SELECTING
-        ),
-    ] = None,
-    node: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Show only operations that went to this node.", rich_help_panel=SELECTING
-        ),
-    ] = None,
-    f: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--f",
-            help="Show only operations with this function, such as read.",
-            metavar="NAME",
-            rich_help_panel=SELECTING,
-        ),
-    ] = None,
-    outcome: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Show only operations with this outcome: ok, failed or unknown.",
-            autocompletion=one_of("cli.inspecting.history:OUTCOMES"),
-            rich_help_panel=SELECTING,
-        ),
-    ] = None,
-    around: AroundOption = None,
-    within: WithinOption = 100.0,
-    begin: BeginOption = None,
-    end: EndOption = None,
-    first: Annotated[
-        int | None,
-        typer.Option(
-            help="Show at most this many operations.", metavar="N", rich_help_panel=SELECTING
-        ),
-    ] = None,
-    json: JsonOption = False,
-    store: StoreOption = STORE,
-) -> None:
-    """List the operations of a run or a history file.
-
-    The options select operations. An option that is given several times accepts any of its values.
-    """
-    from hearsay.cli.inspecting.history import HistoryOptions, show_history
-
-    wanted = HistoryOptions(
-        keys=tuple(key or ()),
-        processes=tuple(process or ()),
-        nodes=tuple(node or ()),
-        functions=tuple(f or ()),
-        outcomes=tuple(outcome or ()),
-        around=around,
-        within_ms=within,
-        begin_s=begin,
-        end_s=end,
-        first=first,
-    )
-    raise typer.Exit(show_history(target, wanted, store, as_json=json))
-
-
-@app.command(rich_help_panel=HISTORIES)
 def log(
-    run: RunArgument = "latest",
+    target: TargetArgument = "latest",
     around: AroundOption = None,
-    within: WithinOption = 100.0,
+    within: WithinOption = None,
     begin: BeginOption = None,
     end: EndOption = None,
     who: Annotated[
@@ -238,24 +162,87 @@ def log(
             rich_help_panel=SELECTING,
         ),
     ] = None,
+    first: Annotated[
+        int | None,
+        typer.Option(help="Show at most this many lines.", metavar="N", rich_help_panel=SELECTING),
+    ] = None,
+    key: Annotated[
+        list[str] | None,
+        typer.Option(help="Show only operations on this key.", rich_help_panel=OPERATIONS),
+    ] = None,
+    process: Annotated[
+        list[int] | None,
+        typer.Option(
+            help="Show only operations of this process.", metavar="N", rich_help_panel=OPERATIONS
+        ),
+    ] = None,
+    node: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Show only operations that went to this node.", rich_help_panel=OPERATIONS
+        ),
+    ] = None,
+    f: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--f",
+            help="Show only operations with this function, such as read.",
+            metavar="NAME",
+            rich_help_panel=OPERATIONS,
+        ),
+    ] = None,
+    outcome: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Show only operations with this outcome: ok, failed or unknown.",
+            autocompletion=one_of("cli.inspecting.log:OUTCOMES"),
+            rich_help_panel=OPERATIONS,
+        ),
+    ] = None,
     json: JsonOption = False,
     store: StoreOption = STORE,
 ) -> None:
     """Show everything that a run recorded, in order of time.
 
-    This includes operations, faults, and the traces and logs of the nodes.
+    This includes operations, faults, and the traces and logs of the nodes. Operations alone are
+    shown as a table: with '--only operations', with a filter on them, or for a history file.
+
+    An option that is given several times accepts any of its values.
     """
-    from hearsay.cli.inspecting.log import LogSelection, show_log
+    from hearsay.cli.inspecting.log import WITHIN_MS, LogSelection, show_log
 
     wanted = LogSelection(
         around=around,
-        within_ms=within,
+        within_ms=WITHIN_MS if within is None else within,
         begin_s=begin,
         end_s=end,
         who=tuple(who or ()),
         sources=tuple(only or ()),
+        first=first,
+        keys=tuple(key or ()),
+        processes=tuple(process or ()),
+        nodes=tuple(node or ()),
+        functions=tuple(f or ()),
+        outcomes=tuple(outcome or ()),
     )
-    raise typer.Exit(show_log(run, wanted, store, as_json=json))
+    raise typer.Exit(show_log(target, wanted, store, as_json=json))
+
+
+@app.command(rich_help_panel=HISTORIES)
+def report(
+    target: TargetArgument = "latest",
+    model: ModelOption = None,
+    workload: WorkloadOption = None,
+    store: StoreOption = STORE,
+) -> None:
+    """Open the report of a run or a history file in a browser.
+
+    If there is no report yet, the history is judged and the report is written. To judge a file with
+    more options, use 'hearsay check FILE --report' first.
+    """
+    from hearsay.cli.inspecting.explain import open_report
+
+    raise typer.Exit(open_report(target, store, model=model, workload=workload))
 
 
 @app.command(rich_help_panel=HISTORIES)
@@ -284,7 +271,7 @@ def export(
     raise typer.Exit(export_target(target, to, out, store))
 
 
-@app.command(rich_help_panel=YOUR_SYSTEM)
+@lists.command()
 def workloads(
     name: Annotated[
         str | None,
@@ -313,7 +300,7 @@ def workloads(
     raise typer.Exit(show_workloads(name, system, as_json=json))
 
 
-@app.command(rich_help_panel=YOUR_SYSTEM)
+@lists.command()
 def faults(
     name: Annotated[
         str | None,
@@ -352,7 +339,7 @@ def faults(
     raise typer.Exit(show_faults(name, typed, as_json=json))
 
 
-@app.command(rich_help_panel=YOUR_SYSTEM)
+@lists.command()
 def systems(
     name: Annotated[
         str | None,

@@ -1,34 +1,59 @@
-"""``hearsay log``: merge what all files of a run say about a time span, in order of time."""
+"""``hearsay log``: show what a run recorded, in order of time; operations alone as a table."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
+
+from msgspec import to_builtins
+from rich.table import Table
+from rich.text import Text
 
 from hearsay.cli.inspecting.around import (
     AROUND_FAILURE,
     Part,
     part_around,
-    require_interval,
 )
 from hearsay.cli.inspecting.no_match import say_no_match
+from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.terminal import Terminal
 from hearsay.errors import BadInput
 from hearsay.exit_codes import ExitCode
+from hearsay.histories.call import Failed, Indeterminate, Ok, Txn, function_of, key_of
 from hearsay.histories.journal import read_journal
-from hearsay.histories.op import FOREVER
+from hearsay.histories.json_values import to_json
+from hearsay.histories.notation import (
+    clock_for,
+    describe_call,
+    describe_outcome,
+    event_number,
+)
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.histories.spelling import not_one_of
 from hearsay.limits import require_known
 from hearsay.report.log import SOURCES, LogLine, read_run_log
-from hearsay.runs.store import RunStore
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.target import history_file
 
-COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
+WITHIN_MS: Final = 100.0
+OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
+_JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
+_COLOURS: Final = {"faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
+_OUTCOME_COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
+_OF_OPERATIONS: Final = {
+    "keys": "--key",
+    "processes": "--process",
+    "nodes": "--node",
+    "functions": "--f",
+    "outcomes": "--outcome",
+}
 _FILTERS: Final = {
+    **_OF_OPERATIONS,
     "who": "--who",
     "sources": "--only",
     "begin_s": "--from",
@@ -36,86 +61,185 @@ _FILTERS: Final = {
     "around": "--around",
 }
 
+Row = TypeVar("Row", Op, LogLine)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogSelection:
     """The options of ``hearsay log`` as typed; a filter that is unset matches everything."""
 
-    around: str | None
-    within_ms: float
-    begin_s: float | None
-    end_s: float | None
-    who: tuple[str, ...]
-    sources: tuple[str, ...]
-
-    @property
-    def is_everything(self) -> bool:
-        """Return whether no option narrows the selection."""
-        return not (
-            self.around or self.who or self.sources or (self.begin_s, self.end_s) != (None, None)
-        )
+    around: str | None = None
+    within_ms: float = WITHIN_MS
+    begin_s: float | None = None
+    end_s: float | None = None
+    who: tuple[str, ...] = ()
+    sources: tuple[str, ...] = ()
+    first: int | None = None
+    keys: tuple[str, ...] = ()
+    processes: tuple[int, ...] = ()
+    nodes: tuple[str, ...] = ()
+    functions: tuple[str, ...] = ()
+    outcomes: tuple[str, ...] = ()
 
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
             raise BadInput(
                 "--around: cannot be combined with --from and --to;"
-                " use --within to set how many milliseconds to show before and after"
+                " use --within to set how much time to show before and after"
             )
-        require_interval(self.begin_s, self.end_s)
+        if self.begin_s is not None and self.end_s is not None and self.begin_s > self.end_s:
+            raise BadInput(f"--from: {self.begin_s:g} s is later than --to, {self.end_s:g} s")
         for source in self.sources:
             if source not in SOURCES:
                 raise BadInput(f"--only: {not_one_of(source, SOURCES)}")
+        for outcome in self.outcomes:
+            if outcome not in OUTCOMES and outcome not in _JEPSENS_OUTCOMES:
+                raise BadInput(f"--outcome: {not_one_of(outcome, OUTCOMES)}")
+
+    def wants_part(self, *, as_json: bool) -> bool:
+        """Return whether only a part is shown: without filters, people get that of the failure."""
+        is_everything = self == LogSelection(within_ms=self.within_ms)
+        return self.around is not None or (is_everything and not as_json)
+
+    def accepts_op(self, op: Op, part: Part | None) -> bool:
+        kinds = tuple(OUTCOMES[_JEPSENS_OUTCOMES.get(name, name)] for name in self.outcomes)
+        return (
+            (not self.keys or not _keys(op).isdisjoint(self.keys))
+            and (not self.processes or op.process in self.processes)
+            and (not self.nodes or op.node in self.nodes)
+            and (not self.who or f"p{op.process}" in self.who or op.node in self.who)
+            and (not self.functions or function_of(op.call) in self.functions)
+            and (not kinds or isinstance(op.outcome, kinds))
+            and (self.begin_s is None or op.completed >= self.begin_s * 1e9)
+            and (self.end_s is None or op.invoked <= self.end_s * 1e9)
+            and (part is None or part.shows(op))
+        )
+
+    def accepts_line(self, line: LogLine, part: Part | None) -> bool:
+        return (
+            (self.begin_s is None or line.at >= self.begin_s * 1e9)
+            and (self.end_s is None or line.at <= self.end_s * 1e9)
+            and (part is None or part.begin <= line.at <= part.end)
+            and (line.at != FOREVER or not self.begin_s)
+            and (not self.who or not line.who or not _concerned(line).isdisjoint(self.who))
+            and (not self.sources or line.source in self.sources)
+        )
 
 
-def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
-    """Print the selected lines of a run's log; the exit code is 0 whatever the run's verdict."""
+def show_log(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
+    """Print the selected part of a run or a file; the exit code is 0 whatever the verdict."""
     wanted.check()
-    run = RunStore(store).find(name)
-    log = read_run_log(run)
-    require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
-    part = None
-    if wanted.around is not None or (wanted.is_everything and not as_json):
-        history = history_of(read_journal(run.journal))
-        part = part_around(wanted.around, wanted.within_ms, run, history)
-
-    def select(some: LogSelection) -> list[LogLine]:
-        return list(_chosen(log, some, part if some.around == wanted.around else None))
-
-    if not (lines := select(wanted)):
-        say_no_match("line", wanted, _FILTERS, lambda it: len(select(it)), as_json=as_json)
-    if as_json:
-        for line in lines:
-            print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
-        return ExitCode.VALID
-    console = Terminal()
-    for line in lines:
-        marked = part is not None and line.op in part.ops
-        at = "?" if line.at == FOREVER else f"{line.at / 1e9:.6f}"
-        text = f"{at:>10} s  {line.source:10}  {line.who:4}  {line.text}"
-        console.print(text, style="bold reverse" if marked else COLOURS[line.source])
-    if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
-        left_out = format_count(untimed, "log line")
-        console.print(f"({left_out} without a time; '--only log' shows them)", style="dim")
+    reasons = [option for field, option in _OF_OPERATIONS.items() if getattr(wanted, field)]
+    reasons += [] if history_file(target, store) is None else ["a history file"]
+    others = [source for source in wanted.sources if source != "operations"]
+    if reasons and others:
+        raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
+    if reasons or (wanted.sources and not others):
+        part = _show_operations(target, replace(wanted, sources=()), store, as_json=as_json)
+    else:
+        part = _show_lines(RunStore(store).find(target), wanted, as_json=as_json)
     if part is not None and wanted.around is None:
-        console.print(AROUND_FAILURE, style="dim")
+        Terminal().print(AROUND_FAILURE, style="dim")
     return ExitCode.VALID
 
 
-def _chosen(log: list[LogLine], wanted: LogSelection, part: Part | None) -> Iterator[LogLine]:
-    begin = float("-inf") if wanted.begin_s is None else wanted.begin_s * 1e9
-    end = float("inf") if wanted.end_s is None else wanted.end_s * 1e9
-    if part is not None:
-        begin, end = part.begin, part.end
-    for line in log:
-        if (
-            begin <= line.at <= end
-            and (line.at != FOREVER or not wanted.begin_s)
-            and (not wanted.who or not line.who or not _concerned(line).isdisjoint(wanted.who))
-            and (not wanted.sources or line.source in wanted.sources)
-        ):
-            yield line
+def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> Part | None:
+    log, part = read_run_log(run), None
+    require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
+    if wanted.wants_part(as_json=as_json):
+        history = history_of(read_journal(run.journal))
+        part = part_around(wanted.around, wanted.within_ms, run, history)
+    lines = _select("line", log, LogSelection.accepts_line, wanted, part, as_json=as_json)
+    if as_json:
+        for line in lines[: wanted.first]:
+            print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
+        return part
+    console = Terminal()
+    for line in lines[: wanted.first]:
+        marked = part is not None and line.op in part.ops
+        at = "?" if line.at == FOREVER else f"{line.at / 1e9:.6f}"
+        text = f"{at:>10} s  {line.source:10}  {line.who:4}  {line.text}"
+        console.print(text, style="bold reverse" if marked else _COLOURS.get(line.source))
+    if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
+        left_out = format_count(untimed, "log line")
+        console.print(f"({left_out} without a time; '--only log' shows them)", style="dim")
+    return part
+
+
+def _show_operations(
+    target: str, wanted: LogSelection, store: Path, *, as_json: bool
+) -> Part | None:
+    source, part = read_source(target, store), None
+    ops = source.history.ops
+    require_known("--key", wanted.keys, (key for op in ops for key in _keys(op)))
+    require_known("--process", wanted.processes, (op.process for op in ops))
+    require_known("--node", wanted.nodes, (op.node for op in ops if op.node))
+    require_known(
+        "--who", wanted.who, (it for op in ops for it in (f"p{op.process}", op.node) if it)
+    )
+    require_known("--f", wanted.functions, (function_of(op.call) for op in ops))
+    if wanted.wants_part(as_json=as_json):
+        part = part_around(wanted.around, wanted.within_ms, source.run, source.history)
+    chosen = _select("operation", ops, LogSelection.accepts_op, wanted, part, as_json=as_json)
+    shown = chosen[: wanted.first]
+    if as_json:
+        for op in shown:
+            print(json.dumps(to_builtins(to_json(op))))
+    elif chosen:
+        console, left_out = Terminal(), len(chosen) - len(shown)
+        if shown:
+            console.print(_table(shown, frozenset() if part is None else part.ops))
+        said = format_count(len(shown), "operation")
+        console.print(said + (f", {left_out:,} more" if left_out else ""))
+    return part
+
+
+def _select(
+    noun: str,
+    rows: Sequence[Row],
+    accepts: Callable[[LogSelection, Row, Part | None], bool],
+    wanted: LogSelection,
+    part: Part | None,
+    *,
+    as_json: bool,
+) -> list[Row]:
+    """Return the rows that are wanted; if there are none, say which filter is to blame."""
+
+    def select(some: LogSelection) -> list[Row]:
+        near = part if some.around == wanted.around else None
+        return [row for row in rows if accepts(some, row, near)]
+
+    if not (chosen := select(wanted)):
+        say_no_match(noun, wanted, _FILTERS, lambda it: len(select(it)), as_json=as_json)
+    return chosen
 
 
 def _concerned(line: LogLine) -> set[str]:
     return set(line.who.split(",")) - {""}
+
+
+def _keys(op: Op) -> frozenset[str]:
+    if isinstance(op.call, Txn):
+        return frozenset(step.key for step in op.call.micro)
+    return frozenset((key_of(op.call),))
+
+
+def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
+    clock = clock_for(ops)
+    has_nodes = any(op.node for op in ops)
+    table = Table("op", "process", *["node"] * has_nodes, "from", "to", "took ms", "call", "answer")
+    for op in ops:
+        is_open = op.completed == FOREVER
+        table.add_row(
+            str(op.index),
+            str(op.process),
+            *[op.node] * has_nodes,
+            clock(op.invoked),
+            "?" if is_open else clock(op.completed),
+            "" if is_open or clock is event_number else f"{(op.completed - op.invoked) / 1e6:.2f}",
+            describe_call(op.call),
+            Text(describe_outcome(op.call, op.outcome), style=_OUTCOME_COLOURS[type(op.outcome)]),
+            style="bold reverse" if op.index in marked else "",
+        )
+    return table

@@ -1,4 +1,4 @@
-"""``hearsay systems`` and ``hearsay init``: show and copy the files that describe systems."""
+"""``hearsay list systems`` and ``hearsay init``: show and copy the files that describe systems."""
 
 from __future__ import annotations
 
@@ -107,7 +107,9 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
         print_text()
         if "hearsay run" not in known[0].text:
             print_text(f"To test it:    hearsay run --system {name}")
-        print_text(f"To change it:  hearsay systems {name} --copy my_{name.replace('-', '_')}.py")
+        print_text(
+            f"To change it:  hearsay list systems {name} --copy my_{name.replace('-', '_')}.py"
+        )
     return ExitCode.VALID
 
 

@@ -1,4 +1,4 @@
-"""``hearsay workloads``: list workloads, or describe one with its calls and their answers."""
+"""``hearsay list workloads``: list workloads, or describe one with its calls and their answers."""
 
 from __future__ import annotations
 

@@ -86,7 +86,7 @@ def shrink(
             " the first in the run."
         ),
     ] = None,
-    seconds: Annotated[
+    budget: Annotated[
         float | None,
         duration_option(
             help="Stop after about this time. [default: 25m; in the simulator, 2m of CPU time]"
@@ -109,7 +109,7 @@ def shrink(
     """
     from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
 
-    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=seconds, runs=runs, jobs=jobs)
+    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
     raise typer.Exit(shrink_run(chosen, store))
 
 
@@ -145,7 +145,7 @@ def campaign(
             rich_help_panel=WORKERS,
         ),
     ] = False,
-    seconds: Annotated[
+    budget: Annotated[
         float | None,
         duration_option(
             help="Time limit for the campaign. [default: the file's, or 5m]",
@@ -190,7 +190,7 @@ def campaign(
         jobs=jobs,
         scheduler=scheduler,
         dask=dask,
-        seconds=seconds,
+        seconds=budget,
         resume=resume,
         junit=junit,
         markdown=markdown,

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
-import sys
-import webbrowser
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -15,8 +14,8 @@ from typing import Any
 from rich.console import Console
 
 from hearsay.cli.conclusion import conclude
+from hearsay.cli.inspecting.explain import open_in_browser, summary_of
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.cli.inspecting.show import show_run
 from hearsay.cli.planted_bug import list_bugs
 from hearsay.cli.running.progress import StatusLine
 from hearsay.cli.terminal import Terminal
@@ -67,10 +66,8 @@ def make_runs(
         )
     finally:
         tree.end(tree.living(os.getpid())[1:])  # The user's clients may have started processes.
-    if open_report and watcher.report is not None and not _opened(watcher.report):
-        console.print(
-            "--open: no browser was found; set $BROWSER to your browser's command", style="yellow"
-        )
+    if open_report and watcher.report is not None:
+        open_in_browser(watcher.report, console)
     if not quiet:
         if worst and repeat == 1:
             console.print(_advice(worst.options), style="dim")
@@ -85,21 +82,8 @@ def _advice(options: RunOptions) -> str:
     if entry is not None and entry.has_one_workload:
         system["workload"] = options.workload_alias or options.workload
     given = as_arguments({**system, "settings": options.settings})
-    command = shlex.join(("hearsay", "campaign", *given, "--seconds", "300"))
+    command = shlex.join(("hearsay", "campaign", *given, "--budget", "5m"))
     return f"One run shows little; to try many: {command}"
-
-
-def _opened(report: Path) -> bool:
-    """Open ``report`` in a browser, and return whether a browser was found."""
-    # The browser inherits standard output, where its remarks would spoil the JSON.
-    sys.stdout.flush()
-    output = os.dup(1)
-    os.dup2(2, 1)
-    try:
-        return webbrowser.open(report.resolve().as_uri())
-    finally:
-        os.dup2(output, 1)
-        os.close(output)
 
 
 @dataclass(slots=True)
@@ -139,5 +123,5 @@ class TerminalWatcher(RunWatcher):
     def judged(self, run: JudgedRun) -> None:
         conclude(run, self.console, run.shrink_lines())
         self.report = run.report
-        if self.as_json and run.path is not None:
-            show_run(str(run.path), run.path.parents[1], as_json=True)
+        if self.as_json and run.directory is not None:
+            print(json.dumps(summary_of(run.directory), indent=2))

@@ -135,7 +135,7 @@ def _search(shrinking: Shrinking) -> str:
     try:
         shrinking.search()
     except Spent:
-        return "reached the --seconds or --runs limit"
+        return "reached the --budget or --runs limit"
     except KeyboardInterrupt:
         return "interrupted"
     return "done"

@@ -34,7 +34,7 @@ class Client:
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
                 # Return the old value.  The server replaces it only if it equals `expected`.
                 return Ok((self.ask("cas", key, expected, replacement),))
-            case _:  # Other workloads send other calls; see `hearsay workloads`.
+            case _:  # Other workloads send other calls; see `hearsay list workloads`.
                 raise NotImplementedError(call)
 
     def ask(self, *question: object) -> int | None:

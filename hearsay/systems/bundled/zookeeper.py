@@ -3,7 +3,7 @@
     hearsay run --system zookeeper --faults partition,kill --at-events
 
 Each node answers reads from its own copy, so a read is linearizable only after a write.
-To see stale reads, use --set reads=local --workload register --condition linearizable.
+To see stale reads, use --set reads=local --workload register --consistency-model linearizable.
 """
 
 import json

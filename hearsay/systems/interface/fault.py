@@ -39,8 +39,8 @@ def fault(
 
     The kind has the method's name, with hyphens: ``--faults compact,read-only``, or
     ``kind = "read-only"`` in a schedule.  It is part of ``--faults all``, and
-    ``hearsay faults --system store.py`` lists it with its docstring.  A name that a stock fault or
-    a member of ``System`` has is refused.
+    ``hearsay list faults --system store.py`` lists it with its docstring.  A name that a stock
+    fault or a member of ``System`` has is refused.
 
     The method may be ``async``.  It gets a running ``Node`` with its real address, past the
     proxies; with a second parameter it also gets all nodes.  It may return or yield a text, which

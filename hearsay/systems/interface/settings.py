@@ -33,7 +33,10 @@ def with_settings(system: System, settings: Mapping[str, str]) -> System:
         known = options_of(system)
         if name.replace("-", "_") not in known:
             there = options.list_options(name, "it", known)
-            raise BadInput(f"--set {name}: {type(system).__name__} has no such option; {there}")
+            raise BadInput(
+                f"--set {name}: {type(system).__name__} has no such option; {there}"
+                " (--option sets those of the workload)"
+            )
         try:
             system = options.with_settings(system, {name.replace("-", "_"): text}, System)
         except BadOption as error:

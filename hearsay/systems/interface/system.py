@@ -220,8 +220,8 @@ class System(abc.ABC):
 
         An attribute, ``promises = "..."``, does the same.  The promise is a condition for single
         objects ("linearizable", "sequential" ...) or a consistency model for transactions
-        ("snapshot-isolation", "serializable" ...); "" stands for the strictest.  ``--condition``
-        and ``--consistency-model`` overrule it.
+        ("snapshot-isolation", "serializable" ...); "" stands for the strictest.
+        ``--consistency-model`` overrules it.
         """
         return ""
 

@@ -291,4 +291,4 @@ def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     more = ("--workload", "set", "--nodes", "1", "--faults", "none", "--time", "2")
     done = hearsay("run", *system, *more, "--store", tmp_path)
     assert done.returncode == 0, done
-    assert f"hearsay campaign {shlex.join(system)} --seconds 300" in done.stdout
+    assert f"hearsay campaign {shlex.join(system)} --budget 5m" in done.stdout

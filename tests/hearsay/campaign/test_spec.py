@@ -167,6 +167,8 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
             '[[matrix]]\nworld = "live"\nseeds = "1"\nsystem = "nowhere.py"',
             "4: matrix[1].system: nowhere.py: FileNotFoundError",
         ),
+        (MATRIX + 'condition = "safe"', "4: matrix[1].condition: is now 'consistency_model'"),
+        (MATRIX + "timeout = 2", "4: matrix[1].timeout: 2 needs a unit"),
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
         ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not a known bug"),

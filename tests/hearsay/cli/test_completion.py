@@ -30,8 +30,8 @@ from tests.sampling import deep_after
             ("hearsay run --bug stale-r", ["stale-read"]),
             ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
             ("hearsay check file --model q", ["queue"]),
-            ("hearsay show --store runs 2026", ["20260102T030405Z-7"]),
-            ("hearsay show --store runs latest", ["latest", "latest-failed"]),
+            ("hearsay explain --store runs 2026", ["20260102T030405Z-7"]),
+            ("hearsay explain --store runs latest", ["latest", "latest-failed"]),
         ],
     ),
 )
@@ -49,8 +49,8 @@ def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -
 TEXTS = (str, str | None, list[str] | None)
 OPEN_ENDED = {
     *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--node", "--option"),
-    *("--out", "--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
-    *("--text", "--then", "--until", "--who", "--concurrency"),
+    *("--out", "--rename", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
+    *("--text", "--then", "--until", "--who", "--concurrency", "--time", "--timeout"),
 }
 """The options whose argument is free text, not one of a fixed set of names."""
 

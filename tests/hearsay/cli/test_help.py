@@ -10,6 +10,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.cli.main import app
+from hearsay.runs.resolve import read_options
 from tests.hearsay.cli.hearsay import hearsay_here
 
 
@@ -65,17 +66,52 @@ def test_a_group_without_a_command_shows_its_help() -> None:
 
 
 def test_every_option_that_takes_a_time_takes_a_duration() -> None:
-    timed = re.compile(r"--(.*seconds|time|timeout|within|from|staleness-max)")
+    timed = re.compile(r"--(budget|time|timeout|within|from|staleness-max)")
     asked = [(path, one) for path, one in OPTIONS if timed.fullmatch(one.opts[0])]
     assert [path for path, one in asked if one.metavar != "DURATION"] == []
     for path, one in ((path, one) for path, one in OPTIONS if one.metavar == "DURATION"):
         flag, command = one.opts[0], COMMANDS[path]
-        seconds = 1_000 if flag in ("--timeout", "--within") else 1
-        for typed, meant in (("1m30s", 90 * seconds), ("7", 7)):
-            assert command.make_context("x", [flag, typed]).params[one.name] == meant
-        done = hearsay_here(*path, flag, "5x")
-        assert done.returncode == 2
-        assert done.stderr.startswith(f"hearsay: {flag}: '5x' is not a duration; write it like")
+        needs_unit = flag in ("--timeout", "--within")
+        for typed, meant in [("1m30s", 90_000)] if needs_unit else [("1m30s", 90), ("7", 7)]:
+            value = command.make_context("x", [flag, typed]).params[one.name]
+            if isinstance(value, str):  # The options of a run are parsed later.
+                (value,) = read_options({one.name: value}).values()
+            assert value == meant
+        for typed, problem in [
+            ("5x", "'5x' is not a duration; write it like"),
+            *[("7", "7 needs a unit: write 7ms or 7s")] * needs_unit,
+        ]:
+            done = hearsay_here(*path, flag, typed)
+            assert done.returncode == 2
+            assert done.stderr.startswith(f"hearsay: {flag}: {problem}")
+
+
+def test_there_are_sixteen_commands() -> None:
+    assert {path[0] for path in COMMANDS if path} == {
+        *("init", "run", "campaign", "shrink", "replay", "check", "explain", "log", "report"),
+        *("export", "runs", "serve", "list", "docs", "simulate", "cluster"),
+    }
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("show latest", "'hearsay show' is now 'hearsay explain'."),
+        ("history --key k1", "'hearsay history' is now 'hearsay log --only operations'."),
+        ("faults", "'hearsay faults' is now 'hearsay list faults'."),
+        ("zoo", "'hearsay zoo' is now 'nox -s zoo'."),
+        ("cluster add n3", "'hearsay cluster add' no longer exists."),
+        ("cluster up --tls", "'--tls' no longer exists."),
+        ("campaign --seconds=5m", "'--seconds' is now '--budget'."),
+        ("run --seconds 5", "No such option '--seconds'"),
+        ("check --condition regular", "'--condition' is now '--consistency-model'."),
+        ("run --system etcd --set keys-active=3", "(--option sets those of the workload)"),
+        ("run --system etcd --option fsync=off", "(--set sets those of the system)"),
+    ],
+)
+def test_old_or_swapped_name_gets_the_right_one(typed: str, said: str) -> None:
+    done = hearsay_here(*typed.split())
+    assert (done.returncode, said in done.stderr) == (2, True), done.stderr
 
 
 @pytest.mark.parametrize(
@@ -95,7 +131,7 @@ def test_every_option_that_takes_a_time_takes_a_duration() -> None:
         ("check README.md --model qeue", "queue"),
         ("check README.md --format edn", "jepsen-edn"),
         ("check README.md --workload append --consistency-model serialisable", "serializable"),
-        ("show lastest", "latest"),
+        ("explain lastest", "latest"),
         ("docs fualts", "faults"),
     ],
 )

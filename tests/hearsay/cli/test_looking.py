@@ -1,8 +1,10 @@
-"""``hearsay history`` and ``hearsay log`` on stored runs."""
+"""``hearsay log`` and ``hearsay report`` on stored runs."""
 
 from __future__ import annotations
 
 import json
+import os
+import webbrowser
 from pathlib import Path
 
 import pytest
@@ -41,7 +43,9 @@ def history(run: RunDirectory) -> History:
 
 
 def rows(store: Path, *options: str) -> list[dict[str, object]]:
-    done = hearsay_here("history", "latest", "--json", "--store", store, *options)
+    done = hearsay_here(
+        "log", "latest", "--only", "operations", "--json", "--store", store, *options
+    )
     assert done.returncode == 0, done
     return [json.loads(line) for line in done.stdout.splitlines()]
 
@@ -66,13 +70,13 @@ def test_operations_are_chosen_by_key_process_function_outcome_and_time(
 
 
 def test_a_history_file_is_shown_like_a_run(run: RunDirectory, history: History) -> None:
-    done = hearsay_here("history", run.journal)
+    done = hearsay_here("log", run.journal)
     assert done.returncode == 0, done
     assert f"{len(history.ops):,} operations" in done.stdout
 
 
 def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
-    done = hearsay_here("history", "latest", "--outcome", "maybe", "--store", store)
+    done = hearsay_here("log", "latest", "--outcome", "maybe", "--store", store)
     assert done.returncode == ExitCode.BAD_INPUT
     assert done.stderr.startswith("hearsay: --outcome: 'maybe' is not one of ok, failed, unknown")
 
@@ -80,16 +84,16 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
 @pytest.mark.parametrize(
     ("typed", "said"),
     [
-        ("history latest --key nope", "--key: there is no 'nope', only k0, k1"),
-        ("history latest --process 999", "--process: there is no '999', only 0, 1, 2"),
-        ("history latest --f raed", "; did you mean read?"),
-        ("history latest --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
+        ("log latest --key nope", "--key: there is no 'nope', only k0, k1"),
+        ("log latest --process 999", "--process: there is no '999', only 0, 1, 2"),
+        ("log latest --f raed", "; did you mean read?"),
+        ("log latest --only operations --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
         ("log latest --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
         ("log latest --who n9", "--who: there is no 'n9', only n0, n1, n2, p0"),
         ("runs --workload regster", "; did you mean register?"),
         ("runs --fault kil --prune", "; did you mean kill?"),
         ("runs --bug stale-red", "; did you mean stale-read?"),
-        ("runs --campaign nightly", "--campaign: there is no 'nightly'\n"),
+        ("runs --campaign nightly", "--campaign: there is no 'nightly', only simulate/"),
     ],
 )
 def test_a_mistyped_filter_is_refused(store: Path, typed: str, said: str) -> None:
@@ -98,7 +102,7 @@ def test_a_mistyped_filter_is_refused(store: Path, typed: str, said: str) -> Non
     assert said in done.stderr
 
 
-@pytest.mark.parametrize("typed", ["check --model queue", "explain", "history", "export"])
+@pytest.mark.parametrize("typed", ["check --model queue", "explain", "log", "report", "export"])
 def test_a_missing_file_is_not_taken_for_a_run(typed: str, tmp_path: Path) -> None:
     done = hearsay_here(*typed.split(), "nope.edn", cwd=tmp_path)
     assert (done.returncode, done.stderr) == (2, "hearsay: nope.edn: no such file\n")
@@ -177,7 +181,7 @@ def test_the_node_of_a_call_is_listed_exported_and_read_back(tmp_path: Path) -> 
     for to in ("perfetto", "csv", "edn"):
         hearsay_here("export", file, "--to", to, "--out", tmp_path / f"out.{to}")
         assert all(node in (tmp_path / f"out.{to}").read_text() for node in ("alpha", "beta")), to
-    said = hearsay_here("history", tmp_path / "out.edn", "--node", "beta").stdout
+    said = hearsay_here("log", tmp_path / "out.edn", "--node", "beta").stdout
     assert "beta" in said
     assert "alpha" not in said
 
@@ -188,7 +192,7 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
     number = next(
         op.index for op in history.ops if isinstance(op.call, Write) and isinstance(op.outcome, Ok)
     )
-    options = ("latest", "--around", str(number), "--within", "500", "--store", store)
+    options = ("latest", "--around", str(number), "--within", "500ms", "--store", store)
     done = hearsay_here("log", *options, "--json")
     assert done.returncode == 0, done
     lines = [json.loads(line) for line in done.stdout.splitlines()]
@@ -208,6 +212,8 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
         (("--around", "0x"), "--around: '0x' is neither the number of an operation nor 'failure'"),
         (("--around", "failure"), "--around: no failure is known"),
         (("--around", "1", "--from", "2"), "--around: cannot be combined with --from"),
+        (("--around", "1", "--within", "5"), "--within: 5 needs a unit: write 5ms or 5s"),
+        (("--only", "trace", "--key", "k1"), "--only trace: with --key, only operations are shown"),
         (("--only", "gossip"), "--only: 'gossip' is not one of operations"),
         (
             ("--around", "1", "--within", "-1"),
@@ -219,3 +225,44 @@ def test_senseless_arguments_are_refused(store: Path, options: tuple[str, ...], 
     done = hearsay_here("log", "latest", "--store", store, *options)
     assert done.returncode == ExitCode.BAD_INPUT
     assert done.stderr.startswith(f"hearsay: {said}")
+
+
+@pytest.fixture
+def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Collect the addresses that a browser is given."""
+    addresses: list[str] = []
+    monkeypatch.setattr(webbrowser, "open", addresses.append)
+    return addresses
+
+
+def test_report_of_a_run_is_opened_and_written_only_if_it_is_missing(
+    store: Path, run: RunDirectory, opened: list[str]
+) -> None:
+    run.report.write_text("the old one")
+    assert hearsay_here("report", "--store", store).returncode == 0
+    assert run.report.read_text() == "the old one"
+    run.report.unlink()
+    assert f"report  {run.report}" in hearsay_here("report", "--store", store).stdout
+    assert "<html" in run.report.read_text()
+    assert opened == [run.report.resolve().as_uri()] * 2
+
+
+def test_report_of_a_file_is_written_again_when_the_file_has_changed(
+    tmp_path: Path, opened: list[str]
+) -> None:
+    file, page = tmp_path / "h.txt", tmp_path / "h.txt.report.html"
+    file.write_text("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]\n")
+    page.write_text("the old one")
+    assert hearsay_here("report", file).returncode == 0
+    assert page.read_text() == "the old one"
+    os.utime(page, (0, 0))
+    assert hearsay_here("report", file).returncode == 0
+    assert "Invalid" in page.read_text()
+    assert opened == [page.as_uri()] * 2
+
+
+def test_explanation_of_a_run_begins_with_its_statistics_and_faults(store: Path) -> None:
+    said = hearsay_here("explain", "--store", store).stdout
+    assert said.index("p99 ms") < said.index("what it did") < said.index("\nValid: ")
+    shown = json.loads(hearsay_here("explain", "--json", "--store", store).stdout)
+    assert all(shown[field] for field in ("command", "operations", "faults", "checkers"))

@@ -42,13 +42,13 @@ from hearsay.errors import BadInput, EnvironmentFailure
 
 # What a command imports is imported here, and not by each process.
 with contextlib.redirect_stdout(io.StringIO()):
-    app(["faults"], standalone_mode=False)
+    app(["list", "faults"], standalone_mode=False)
 
 def raise_it(*_, **__):
     raise eval(text)
 
 tempfile.tempdir = {str(folder)!r}
-sys.argv = ["hearsay", "faults"]
+sys.argv = ["hearsay", "list", "faults"]
 catalogues.show_faults = raise_it
 codes = {{}}
 for number, text in enumerate({list(ENDINGS)!r}):
@@ -85,7 +85,7 @@ def test_an_error_of_ours_keeps_its_traceback_in_a_file(
 
 def test_a_verdict_that_nobody_could_read_is_none() -> None:
     with Path("/dev/full").open("w") as full:
-        done = subprocess.run(command("faults"), cwd=ROOT, stdout=full, check=False)
+        done = subprocess.run(command("list", "faults"), cwd=ROOT, stdout=full, check=False)
     assert done.returncode == 4
 
 

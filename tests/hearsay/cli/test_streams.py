@@ -40,7 +40,7 @@ def test_an_invalid_history_stays_invalid(tmp_path: Path) -> None:
     ("arguments", "redirect", "code"),
     [
         ("--help", "", 0),
-        ("history stale.txt", ">&-", 0),
+        ("log stale.txt", ">&-", 0),
         ("export stale.txt --to csv --out -", "", 0),
         ("check missing.edn", "2>&1", 2),
         ("check --no-such-option", "2>&-", 2),

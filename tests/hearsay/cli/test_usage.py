@@ -24,7 +24,7 @@ from tests.tidy.source_tree import ROOT
         (("--concurrency", "0"), "--concurrency"),
         (("--time", "0"), "--time"),
         (("--rate", "-1"), "--rate"),
-        (("--timeout", "0"), "--timeout"),
+        (("--timeout", "0ms"), "--timeout"),
         (("--reads", "stale"), "--reads"),
         (("--repeat", "0"), "--repeat"),
         (("--workload", "poetry"), "--workload: 'poetry' is not one of register, "),
@@ -114,59 +114,61 @@ def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path
 
 
 def test_workloads_and_faults_are_listed_a_line_each() -> None:
-    listed = hearsay_here("workloads")
+    listed = hearsay_here("list", "workloads")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(names_of_workloads())
-    listed = hearsay_here("faults")
+    listed = hearsay_here("list", "faults")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(KINDS)
-    as_json = json.loads(hearsay_here("faults", "--json").stdout)
+    as_json = json.loads(hearsay_here("list", "faults", "--json").stdout)
     assert [fault["kind"] for fault in as_json] == list(KINDS)
     assert [fault["kind"] for fault in as_json if not fault["faults"]] == ["wall-clock"]
 
 
 def test_a_workload_is_described_under_another_tools_name_with_that_tools_defaults() -> None:
-    shown = json.loads(hearsay_here("workloads", "pn-counter", "--json").stdout)
+    shown = json.loads(hearsay_here("list", "workloads", "pn-counter", "--json").stdout)
     assert {one["name"]: one["default"] for one in shown["options"]}["decrements-percent"] > 0
 
 
 def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
-    shown = hearsay_here("workloads", "lock")
+    shown = hearsay_here("list", "workloads", "lock")
     assert "Finds: a lock held by two processes at once" in shown.stdout
     assert "reconnect-ops" in shown.stdout
     (as_json,) = [
-        w for w in json.loads(hearsay_here("workloads", "--json").stdout) if w["name"] == "lock"
+        w
+        for w in json.loads(hearsay_here("list", "workloads", "--json").stdout)
+        if w["name"] == "lock"
     ]
-    assert as_json == json.loads(hearsay_here("workloads", "lock", "--json").stdout)
+    assert as_json == json.loads(hearsay_here("list", "workloads", "lock", "--json").stdout)
     assert {"name", "default", "range", "meaning"} == set(as_json["options"][0])
-    unknown = hearsay_here("workloads", "poetry")
+    unknown = hearsay_here("list", "workloads", "poetry")
     assert unknown.returncode == 2
     assert "'poetry' is not one of register, " in unknown.stderr
 
 
 def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
     system = str(ROOT / "examples" / "faults.py")
-    lines = hearsay_here("faults", "--system", system).stdout.splitlines()
+    lines = hearsay_here("list", "faults", "--system", system).stdout.splitlines()
     working, _, others = "\n".join(lines).partition("Not here:")
     assert re.search(r"By the system's methods:\n  compact +The store rewrites its log", working)
     assert re.search(r"By a patch in the vDSO.*:\n  clock ", working)
     assert re.search(r"By signals:\n  kill ", working)
     assert re.search(r"membership.*:\n.* needs add_node", others)
-    refused = hearsay_here("faults", "membership", "--system", system)
+    refused = hearsay_here("list", "faults", "membership", "--system", system)
     assert (refused.returncode, "membership" in working) == (2, False)
     assert "needs add_node() and remove_node()" in refused.stderr
 
 
 def test_faults_that_need_more_nodes_do_not_work() -> None:
-    kinds = json.loads(hearsay_here("faults", "--nodes", "1", "--json").stdout)
+    kinds = json.loads(hearsay_here("list", "faults", "--nodes", "1", "--json").stdout)
     why_not = {each["kind"]: each["why_not"] for each in kinds if not each["works"]}
     assert why_not["partition"] == "needs more than 1 node"
     assert "kill" not in why_not
 
 
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:
-    shown = hearsay_here("faults", "kill")
+    shown = hearsay_here("list", "faults", "kill")
     assert "kill a random minority" in shown.stdout
-    assert json.loads(hearsay_here("faults", "kill", "--json").stdout)["kind"] == "kill"
-    unknown = hearsay_here("faults", "kil")
+    assert json.loads(hearsay_here("list", "faults", "kill", "--json").stdout)["kind"] == "kill"
+    unknown = hearsay_here("list", "faults", "kil")
     assert unknown.returncode == 2
     assert "; did you mean kill? If not, choose one of " in unknown.stderr
 

@@ -79,7 +79,7 @@ def test_a_bank_that_loses_money_exits_1(tmp_path: Path) -> None:
         ),
         (
             ("--workload", "bank", "--consistency-model", "SI"),
-            "--consistency-model needs a workload",
+            "--consistency-model SI needs a workload",
         ),
         (("--consistency-model", "SI"), "such as --workload append"),
         (("--workload", "append", "--model", "register"), "give only one of them"),

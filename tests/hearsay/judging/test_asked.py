@@ -24,7 +24,7 @@ def judged_by(workload: str, promise: str, **typed: str) -> str:
     match checkers_of(options)[0]:
         case LinearizabilityChecker():
             return "linearizable"
-        case WeakerChecker(condition=condition):
+        case WeakerChecker(consistency_model=condition):
             return condition.value
         case TransactionChecker(models=models):
             return ", ".join(models)
@@ -55,9 +55,12 @@ def test_a_system_is_judged_by_its_promise(workload: str, promise: str, asked: s
 
 
 def test_the_journal_of_a_run_says_what_to_ask() -> None:
-    opened = Opened(workload="register", condition="sequential")
+    opened = Opened(workload="register", consistency_model="sequential")
     assert check_spec_of(CheckOptions(), opened).checkers[0].name == "sequential"
-    assert check_spec_of(CheckOptions(condition="regular"), opened).checkers[0].name == "regular"
+    assert (
+        check_spec_of(CheckOptions(consistency_models=("regular",)), opened).checkers[0].name
+        == "regular"
+    )
     assert (
         check_spec_of(CheckOptions(), Opened(workload="register")).checkers[0].name
         == "linearizable"
@@ -65,9 +68,12 @@ def test_the_journal_of_a_run_says_what_to_ask() -> None:
 
 
 def test_request_of_the_user_overrules_the_promise() -> None:
-    assert judged_by("register", "sequential", condition="linearizable") == "linearizable"
+    assert judged_by("register", "sequential", consistency_model="linearizable") == "linearizable"
     assert judged_by("append", "serializable", consistency_model="SI") == "snapshot-isolation"
-    assert judged_by("register", "serializable", condition=Condition.REGULAR.value) == "regular"
+    assert (
+        judged_by("register", "serializable", consistency_model=Condition.REGULAR.value)
+        == "regular"
+    )
 
 
 @pytest.mark.parametrize(
@@ -87,13 +93,16 @@ def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, sai
 @pytest.mark.parametrize(
     ("typed", "said"),
     [
-        ({"condition": "eventual"}, "--condition: 'eventual' is not one of"),
-        ({"condition": "bounded-staleness"}, "needs a bound"),
+        ({"consistency_model": "eventual"}, "--consistency-model: 'eventual' is not one of"),
+        ({"consistency_model": "bounded-staleness"}, "needs a bound"),
         (
             {"consistency_model": "serializable"},
-            "--consistency-model needs a workload of general transactions",
+            "--consistency-model serializable needs a workload of general transactions",
         ),
-        ({"workload": "append", "condition": "sequential"}, "--condition is for single objects"),
+        (
+            {"workload": "append", "consistency_model": "regular"},
+            "regular is for single objects",
+        ),
         ({"workload": "append", "consistency_model": "ACID"}, "'ACID' is not one of"),
     ],
 )
@@ -106,11 +115,11 @@ def test_a_question_that_does_not_fit_is_refused(typed: dict[str, str], said: st
 @pytest.mark.parametrize("workload", ["register", "queue"])
 def test_every_condition_that_is_offered_is_accepted(workload: str) -> None:
     with pytest.raises(BadInput) as refused:
-        checkers_of(RunOptions(seed=1, workload=workload, condition="?"))
+        checkers_of(RunOptions(seed=1, workload=workload, consistency_model="?"))
     offered = str(refused.value).partition(" is not one of ")[2].split(", ")
     assert {"linearizable", "sequential"} <= set(offered)
     for condition in offered:
-        checkers_of(RunOptions(seed=1, workload=workload, condition=condition))
+        checkers_of(RunOptions(seed=1, workload=workload, consistency_model=condition))
 
 
 def test_every_fault_that_is_offered_to_a_users_system_is_accepted() -> None:

@@ -71,8 +71,8 @@ def test_figures_are_the_same_wherever_they_are_shown(tmp_path: Path) -> None:
     run = stored(tmp_path)
     assert LINE in output(tmp_path, "check", run.path).splitlines()
     assert LINE in output(tmp_path, "check", run.journal).splitlines()
-    assert LINE in output(tmp_path, "show", run.path).splitlines()
-    shown = [output(tmp_path, command, run.path, "--json") for command in ("check", "show")]
+    assert LINE in output(tmp_path, "explain", run.path).splitlines()
+    shown = [output(tmp_path, command, run.path, "--json") for command in ("check", "explain")]
     for text in (*shown, run.verdict.read_text()):
         assert json.loads(text)["figures"]["all-msgs-per-op"]["value"] == 1.25
     assert "<dt>msgs-per-op</dt><dd>0.75</dd>" in run.report.read_text()

@@ -45,8 +45,8 @@ def test_every_stock_checker_says_what_it_guarantees() -> None:
     ("options", "holds"),
     [
         ("", "the history is linearizable"),
-        ("--condition sequential", "the history is sequentially consistent"),
-        ("--condition regular", "the registers are regular"),
+        ("--consistency-model sequential", "the history is sequentially consistent"),
+        ("--consistency-model regular", "the registers are regular"),
     ],
 )
 def test_the_line_names_the_condition(tmp_path: Path, options: str, holds: str) -> None:

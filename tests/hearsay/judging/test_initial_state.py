@@ -45,7 +45,7 @@ def verdict_of(history: History, **options: Any) -> Verdict:
 @pytest.mark.parametrize("condition", ["linearizable", *(each.value for each in Condition)])
 def test_the_initial_value_does_not_come_back(condition: str) -> None:
     first = ("0: read x -> 0", "0: read x -> 0", "1: write x 1", "1: read x -> 1")
-    asked = {"model": "register", "condition": condition}
+    asked = {"model": "register", "consistency_models": (condition,)}
     for initial in ("0", "unknown"):
         wrong = verdict_of(serial(*first, "1: read x -> 0"), initial=initial, **asked)
         assert isinstance(wrong, Invalid)
@@ -68,7 +68,7 @@ def test_the_initial_value_does_not_come_back(condition: str) -> None:
 def test_no_sequential_order_puts_anything_before_the_initial_state(
     asked: str, initial: str, first: str, right: str, wrong: str
 ) -> None:
-    options = {"model": asked, "initial": initial, "condition": "sequential"}
+    options = {"model": asked, "initial": initial, "consistency_models": ("sequential",)}
     assert isinstance(verdict_of(serial(f"0: {first}", f"0: {right}"), **options), Valid)
     assert isinstance(verdict_of(serial(f"0: {first}", f"0: {wrong}"), **options), Invalid)
 

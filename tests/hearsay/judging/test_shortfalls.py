@@ -52,7 +52,7 @@ def stored(
 
 
 def warnings_of(run: RunDirectory) -> list[str]:
-    warnings: list[str] = json.loads(hearsay_here("show", run.path, "--json").stdout)["warnings"]
+    warnings: list[str] = json.loads(hearsay_here("explain", run.path, "--json").stdout)["warnings"]
     return warnings
 
 

@@ -153,7 +153,7 @@ def test_error_names_the_item_and_the_field(item: Any, problem: str) -> None:
         ({"model": object()}, "is not a hearsay.Model"),
         ({"workload": dict}, "is not a hearsay.Workload"),
         ({"checkers": "mine"}, "is not a list of functions"),
-        ({"seconds": -1}, "--seconds"),
+        ({"budget": -1}, "--budget"),
         ({"initial": b"x"}, "--initial"),
         ({"rename": {"get": "read"}}, "no operation in history is named 'get'"),
     ],
@@ -167,7 +167,7 @@ def test_options_are_python_values() -> None:
     ops = [op("look", "a", 0, 1, key="x")]
     assert check(ops, rename={"look": "read"}, initial="a")
     assert check(ops, rename={"look": "read"}, initial={"x": "b"}).word == "invalid"
-    assert check(stale(), condition="bounded-staleness", staleness_max=2, time_unit="s")
+    assert check(stale(), consistency_model="bounded-staleness", staleness_max=2, time_unit="s")
 
 
 @dataclass(frozen=True)

@@ -136,7 +136,7 @@ def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: R
 
 def test_a_single_job_begins_no_trial_that_would_overrun_the_limit(store: RunStore) -> None:
     found = shrunk(store, seconds=1)
-    assert (found.ending, found.total.judged) == ("reached the --seconds limit", 0)
+    assert (found.ending, found.total.judged) == ("reached the --budget limit", 0)
 
 
 def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) -> None:

@@ -89,7 +89,7 @@ def test_a_campaign_on_the_correct_cluster_is_valid_and_judged_alike_again(tmp_p
     first = run.verdict.read_bytes()
     assert hearsay_here("check", run.path).returncode == 0
     assert run.verdict.read_bytes() == first
-    shown = json.loads(hearsay_here("show", run.path, "--json").stdout)
+    shown = json.loads(hearsay_here("explain", run.path, "--json").stdout)
     assert shown["verdict"] == "valid"
     assert shown["faults"]
 

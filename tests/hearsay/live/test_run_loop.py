@@ -68,7 +68,9 @@ def test_a_bound_in_seconds_must_be_broken_without_the_stall(
         "process 0: write k 1 [0.1 s, 0.2 s]\nprocess 0: write k 2 [0.3 s, 0.4 s]\n"
         f"process 1: read k -> 1 [{read_at} s, {read_at}.1 s]"
     )
-    asked = CheckOptions(model="register", condition="bounded-staleness", staleness_max_seconds=5)
+    asked = CheckOptions(
+        model="register", consistency_models=("bounded-staleness",), staleness_max_seconds=5
+    )
     checkers = {"stale": check_spec_of(asked).checkers[0]}
 
     def judge(history: History) -> dict[str, Verdict]:

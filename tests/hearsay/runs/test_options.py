@@ -25,7 +25,6 @@ EVERY = RunOptions(
     system="mine.py:SYSTEM",
     settings={"isolation": "serializable", "url": "a=b"},
     network="hosts",
-    condition="sequential",
     consistency_model="serializable",
     nodes=5,
     faults=("kill", "partition"),

@@ -71,7 +71,7 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
 @pytest.mark.parametrize(
     "typed",
     [
-        {"faults": "partition,kill,pause", "timeout": 1000},
+        {"faults": "partition,kill,pause", "timeout": "1s"},
         {"nodes": 25, "concurrency": 10},
         {"workload": "pn-counter", "options": {"decrements-percent": 10}},
         {"workload": "g-set"},

@@ -101,10 +101,10 @@ def test_a_run_remembers_what_its_system_promises_and_how_it_was_set() -> None:
         level="sequential",
         __annotations__={"level": str},
     )
-    assert prepared(made).condition == "sequential"
-    assert prepared(made, settings={"level": "regular"}).condition == "regular"
-    assert prepared(made, condition="safe").condition == "safe"
-    assert "--condition sequential" in prepared(made).command()
+    assert prepared(made).consistency_model == "sequential"
+    assert prepared(made, settings={"level": "regular"}).consistency_model == "regular"
+    assert prepared(made, consistency_model="safe").consistency_model == "safe"
+    assert "--consistency-model sequential" in prepared(made).command()
 
 
 @pytest.mark.parametrize("where", ["checks/importing.py", "importing_too:system"])

@@ -1,4 +1,4 @@
-"""The commands ``log`` and ``history`` start their output at the failure, if the run has one."""
+"""The command ``log`` starts its output at the failure, if the run has one."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.cli.inspecting.around import AROUND_FAILURE, Part, part_around
-from hearsay.cli.inspecting.history import HistoryOptions, show_history
+from hearsay.cli.inspecting.log import LogSelection, show_log
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.notation import parse_history
@@ -64,39 +64,39 @@ def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("wanted", "operations"),
     [
-        (HistoryOptions(), 3),
-        (HistoryOptions(begin_s=0), 5),
-        (HistoryOptions(around="4", within_ms=1), 1),
+        (LogSelection(), 3),
+        (LogSelection(begin_s=0), 5),
+        (LogSelection(around="4", within_ms=1), 1),
     ],
 )
 def test_the_history_of_a_failed_run_begins_with_the_failure(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: HistoryOptions, operations: int
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: LogSelection, operations: int
 ) -> None:
     run = run_with(tmp_path, Invalid((STALE,)))
-    show_history(str(run.path), wanted, tmp_path, as_json=False)
+    show_log(str(run.path), replace(wanted, sources=("operations",)), tmp_path, as_json=False)
     said = capsys.readouterr().out
     assert f"\n{operations} operation" in said
-    assert (AROUND_FAILURE in said) == (wanted == HistoryOptions())
+    assert (AROUND_FAILURE in said) == (wanted == LogSelection())
 
 
 def test_options_that_select_nothing_print_no_table(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = run_with(tmp_path, valid())
-    show_history(str(run.path), HistoryOptions(end_s=-1), tmp_path, as_json=False)
+    show_log(
+        str(run.path), LogSelection(end_s=-1, sources=("operations",)), tmp_path, as_json=False
+    )
     assert capsys.readouterr().out == "No operation matches --to -1 (out of 5 operations).\n"
 
 
 @pytest.mark.parametrize(
-    ("command", "option", "said"),
+    ("option", "said"),
     [
-        ("history", "--outcome=ok", "No operation matches --outcome ok and --from 900 together"),
-        ("log", "--only=operations", "No line matches --from 900"),
+        ("--outcome=ok", "No operation matches --outcome ok and --from 900 together"),
+        ("--who=p0", "No line matches --from 900"),
     ],
 )
-def test_json_stays_empty_when_nothing_matches(
-    tmp_path: Path, command: str, option: str, said: str
-) -> None:
-    done = hearsay_here(command, run_with(tmp_path, valid()).path, option, "--from=900", "--json")
+def test_json_stays_empty_when_nothing_matches(tmp_path: Path, option: str, said: str) -> None:
+    done = hearsay_here("log", run_with(tmp_path, valid()).path, option, "--from=900", "--json")
     assert (done.returncode, done.stdout) == (0, "")
     assert done.stderr.startswith(f"{said} (out of ")

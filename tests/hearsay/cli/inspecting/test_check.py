@@ -297,13 +297,13 @@ def test_no_such_run_exits_2(tmp_path: Path) -> None:
 def test_a_weaker_condition_can_be_asked(
     stale: Path, condition: tuple[str, ...], status: int
 ) -> None:
-    done = hearsay_here("check", stale, "--condition", *condition)
+    done = hearsay_here("check", stale, "--consistency-model", *condition)
     assert done.returncode == status, done
 
 
 def test_regularity_is_for_registers(tmp_path: Path) -> None:
     path = tmp_path / "queue.txt"
     path.write_text("0: enqueue q 1 [1, 2]\n")
-    done = hearsay_here("check", path, "--model", "queue", "--condition", "regular")
+    done = hearsay_here("check", path, "--model", "queue", "--consistency-model", "regular")
     assert done.returncode == 2
     assert "regular works only for registers" in done.stderr

@@ -66,7 +66,7 @@ CORNERS = {
         *("1", "2"),
     ),
     "a value that an own cas replaced": (
-        "--condition monotonic-reads",
+        "--consistency-model monotonic-reads",
         "1: write x 1 [0, 99]\n" + serial("cas x 1 -> 2: swapped", "read x -> ?"),
         *("2", "1"),
     ),
@@ -243,7 +243,10 @@ def test_one_answer_decides(name: str, tmp_path: Path) -> None:
             "1: txn { append x 1 } [0, 1]\n2: txn { append x 2 } [0, 1]\n"
             + serial("txn { read x } -> [1]", "txn { read x } -> [2]"),
         ),
-        ("--condition monotonic-reads", serial("read x -> 7", "read x -> 8", "read x -> 7")),
+        (
+            "--consistency-model monotonic-reads",
+            serial("read x -> 7", "read x -> 8", "read x -> 7"),
+        ),
         ("--workload causal", serial("write x 1", "cas x 1 -> 2: swapped", "read x -> 1")),
         (f"{LISTS} monotonic-view", serial(BOTH, f"{READ_BOTH} [] | [1]")),
         (f"{LISTS} pram", f"1: {BOTH} [0, 1]\n" + serial(f"{READ_BOTH} [1] | []")),

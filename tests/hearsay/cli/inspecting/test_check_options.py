@@ -16,7 +16,6 @@ FOR_FILES = {
     "--model": "register",
     "--initial": "1",
     "--format": "notation",
-    "--condition": "linearizable",
     "--staleness-max": "0",
     "--jobs": "1",
     "--workload": "bank",
@@ -62,8 +61,8 @@ def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("typed", "problem"),
     [
-        (("--condition", "linearizable"), "has its own condition"),
-        (("--staleness-max", "0"), "needs --condition bounded-staleness"),
+        (("--consistency-model", "linearizable"), "has its own condition"),
+        (("--staleness-max", "0"), "needs --consistency-model bounded-staleness"),
         (("--jobs", "0"), "--jobs: 0 is too small; it must be at least 1"),
         (("--option", "accounts=3"), "--option accounts: it tells the clients"),
         (("--rename", "raed=read"), "--rename: "),

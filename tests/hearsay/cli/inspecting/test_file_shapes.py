@@ -81,7 +81,7 @@ def test_the_unit_of_times_decides_how_stale_a_read_is(check: Check) -> None:
         for time, f, value in calls
         for kind, lasts in (("invoke", 0), ("ok", 10))
     )
-    bounded = "--condition bounded-staleness --staleness-max 1"
+    bounded = "--consistency-model bounded-staleness --staleness-max 1"
     assert check(text, f"{bounded} --time-unit ms").returncode == INVALID
     assert check(text, f"{bounded} --time-unit us").returncode == VALID
     assert "The times are taken to be in ns" in check(text, bounded).stdout

@@ -12,7 +12,7 @@ Call = tuple[int, str, str, str]
 """A process, the type of the completion, the function, and the value as EDN."""
 
 VALID, INVALID = 0, 1
-SEQUENTIAL = "--model register --condition sequential"
+SEQUENTIAL = "--model register --consistency-model sequential"
 SESSION = "--consistency-model strong-session-serializable"
 
 
@@ -41,9 +41,9 @@ def verdict(made: list[Call], options: str, tmp_path: Path) -> int:
     ("options", "text"),
     [
         ("--model register", "0 write 1; 0 write 2; X read 1"),
-        ("--model register --condition regular", "0 write 1; 0 write 2; X read 1"),
-        ("--model register --condition regular", "0 read 1; X write 1"),
-        ("--model register --condition safe", "0 write 1; 0 write 2; X read 1"),
+        ("--model register --consistency-model regular", "0 write 1; 0 write 2; X read 1"),
+        ("--model register --consistency-model regular", "0 read 1; X write 1"),
+        ("--model register --consistency-model safe", "0 write 1; 0 write 2; X read 1"),
         ("--workload counter", "0 add 1; 0 add 2; X read 1"),
         ("--workload counter", "0 add 1; 0 read 3; X add 2"),
         ("--workload set", "0 add 1; 0 add 2; X read #{1}"),
@@ -83,7 +83,7 @@ def test_a_log_keeps_the_order_of_a_clients_batches_that_touch(seen: str, tmp_pa
         # The calls after a time-out follow those before it.
         (SEQUENTIAL, "0 write 1; 0 write 2; 0 read? nil; X read 1"),
         (
-            "--model register --condition monotonic-reads",
+            "--model register --consistency-model monotonic-reads",
             "2 write 1; 3 write 2; 0 read 1; 0 read 2; 0 write? 3; X read 1",
         ),
         ("--workload causal", "0 write 1; 0 write 2; 0 write? 3; X read 1"),

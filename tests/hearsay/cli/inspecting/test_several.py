@@ -33,7 +33,7 @@ def piped(data: bytes, typed: str, cwd: Path) -> CompletedProcess[str]:
         return hearsay_here(*typed.split(), cwd=cwd)
 
 
-@pytest.mark.parametrize("command", ["check", "explain", "history", "export --to csv --out -"])
+@pytest.mark.parametrize("command", ["check", "explain", "log", "export --to csv --out -"])
 def test_standard_input_is_read_like_a_file(command: str, folder: Path) -> None:
     from_file = piped(b"", f"{command} invalid.txt", folder)
     for data, name in ((INVALID, "-"), (gzip.compress(INVALID), "/dev/stdin")):
@@ -54,7 +54,7 @@ def test_another_pipe_is_read_too(folder: Path) -> None:
     ("data", "typed", "said"),
     [
         (BROKEN, "check -", "standard input: line 2"),
-        (gzip.compress(BROKEN, mtime=0), "history -", "standard input: line 2"),
+        (gzip.compress(BROKEN, mtime=0), "log -", "standard input: line 2"),
         (QUEUE, "check - --model mutex", "standard input: "),
         (b"", "check -", "standard input is empty"),
         (VALID, "check - /dev/stdin", "standard input can be read only once"),

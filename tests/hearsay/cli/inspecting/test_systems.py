@@ -1,4 +1,4 @@
-"""``hearsay systems`` and ``hearsay init`` list and copy files, and never overwrite one."""
+"""``hearsay list systems`` and ``hearsay init`` list and copy files, and never overwrite one."""
 
 from __future__ import annotations
 

@@ -202,7 +202,7 @@ def test_a_wrong_file_or_option_exits_2_and_leaves_nothing(tmp_path: Path) -> No
         ((file,), f"{file}:8: matrix[1].faults: "),
         ((tmp_path / "none.toml",), "none.toml: No such file"),
         ((ROOT / "campaigns" / "smoke.toml", "--jobs", "-1"), "--jobs"),
-        ((ROOT / "campaigns" / "smoke.toml", "--seconds", "0"), "--seconds"),
+        ((ROOT / "campaigns" / "smoke.toml", "--budget", "0"), "--budget"),
         ((ROOT / "campaigns" / "smoke.toml", "--dask", "--scheduler", "tcp://x"), "one of them"),
     ):
         done = hearsay_here("campaign", *arguments, "--store", tmp_path / "runs")

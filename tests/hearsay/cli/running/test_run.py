@@ -48,7 +48,7 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
     assert opened == ([made[-1].resolve().as_uri()] if open_report else [])
     said = capfd.readouterr().out
     assert "a remark" not in said
-    assert ("no browser was found" in said) is open_report
+    assert ("No browser was found" in said) is open_report
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,7 @@ def test_an_anomaly_that_the_run_does_not_show_is_refused(tmp_path: Path) -> Non
 
 
 def test_a_budget_of_nothing_is_refused(tmp_path: Path) -> None:
-    for option in ("--seconds", "--runs"):
+    for option in ("--budget", "--runs"):
         done = hearsay_here("shrink", "latest", option, "0", "--store", tmp_path)
         assert done.returncode == 2, done
         assert option in done.stderr

@@ -253,7 +253,7 @@ class Mine(Tellers):
     network = "proxies"
 
 async def as_in_a_notebook():
-    options = {"nodes": 2, "faults": "none", "time": 1, "timeout": 60_000, "store": sys.argv[1]}
+    options = {"nodes": 2, "faults": "none", "time": 1, "timeout": "60s", "store": sys.argv[1]}
     run = hearsay.run(Mine(), workload=Greetings(), network="hosts", **options)
     assert run, run
 

@@ -1,0 +1,175 @@
+"""``hearsay explain`` and ``hearsay report``: show what is known of a stored run."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import webbrowser
+from collections.abc import Sequence
+from dataclasses import asdict
+from pathlib import Path
+
+from rich.console import Console
+from rich.table import Table
+
+from hearsay.checker.reasons import reasons_of
+from hearsay.checker.stats import stats
+from hearsay.checker.verdict import Valid
+from hearsay.cli.planted_bug import style_verdict
+from hearsay.cli.terminal import Terminal, print_json
+from hearsay.cli.waiting import waiting
+from hearsay.errors import BadInput, ReportError
+from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.histories.quantities import list_names
+from hearsay.judging.shortfalls import shortfalls
+from hearsay.library.check import check, report_of
+from hearsay.nemesis.partition import abridge_cuts
+from hearsay.report.text import (
+    explanation_lines,
+    fault_lines,
+    figure_lines,
+    reason_lines,
+)
+from hearsay.runs.pipes import is_pipe
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.target import history_file
+from hearsay.runs.verdict_file import read_figures, read_verdicts, sentence, word
+
+
+def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
+    """Print what happened in a run and what each checker found; return the verdict's exit code."""
+    run = RunStore(store).find(name)
+    record, verdict = run.read_record(), run.read_verdict()
+    code = ExitCode.INCONCLUSIVE if verdict is None else of_verdict(verdict)
+    if as_json:
+        evidence = {} if verdict is None else json.loads(run.verdict.read_bytes())
+        print_json(json.dumps(summary_of(run) | evidence, indent=2, ensure_ascii=False))
+        return code
+    journal = read_journal(run.journal)
+    history, console = history_of(journal), Terminal()
+    console.print(f"{run.path}", style="bold")
+    console.print(f"started {record.started}, git commit {record.commit or 'unknown'}", style="dim")
+    console.print(_operation_table(history))
+    figures = {} if verdict is None else read_figures(run.verdict)
+    for line in (*figure_lines(figures), *reason_lines(reasons_of(history))):
+        console.print(line)
+    console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
+    warnings = (f"warning: {it}" for it in shortfalls(record, journal.events, history))
+    for line in (*fault_lines(journal.events), *warnings):
+        console.print(line, style="yellow")
+    console.print()
+    if verdict is None:
+        console.print(f"Not judged yet; to judge it: {run.command('check')}", style="yellow")
+    else:
+        said, style = style_verdict(verdict, sentence(verdict), record.options.bug)
+        console.print(said, style=style)
+        for line in explanation_lines(read_verdicts(run.verdict), history):
+            console.print(line)
+        console.print(f"report  {run.report}")
+    console.print(f"repeat  {record.command}")
+    return code
+
+
+def summary_of(run: RunDirectory) -> dict[str, object]:
+    """Return what ``--json`` says of a run, apart from the evidence for its verdict."""
+    record, verdict, journal = run.read_record(), run.read_verdict(), read_journal(run.journal)
+    history = history_of(journal)
+    figures = {} if verdict is None else read_figures(run.verdict)
+    verdicts = {} if verdict is None else read_verdicts(run.verdict)
+    counts = stats(history).counts
+    return {
+        "run": str(run.path),
+        "command": record.command,
+        "seed": record.options.seed,
+        "verdict": None if verdict is None else word(verdict),
+        "sentence": None if verdict is None else sentence(verdict),
+        "notes": {name: each.note for name, each in verdicts.items() if isinstance(each, Valid)},
+        "warnings": shortfalls(record, journal.events, history),
+        "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
+        "figures": {name: asdict(figure) for name, figure in figures.items()},
+        "reasons": [asdict(reason) for reason in reasons_of(history)],
+        "faults": [_fault_json(fault) for fault in history.faults],
+    }
+
+
+def open_report(target: str, store: Path, *, model: str | None, workload: str | None) -> ExitCode:
+    """Open the report of a run or a file, after writing it if need be; 0 whatever the verdict."""
+    typed = "--model" if model else "--workload" if workload else ""
+    if (file := history_file(target, store)) is None:
+        if typed:
+            raise BadInput(f"{typed}: works only for history files, and {target} is not a file")
+        page = RunStore(store).find(target).report
+        is_there = page.is_file()
+    else:
+        page = report_of(file)
+        # An older report may show another history.  A pipe is new each time.
+        is_there = page.is_file() and not typed and not is_pipe(file)
+        is_there = is_there and page.stat().st_mtime >= file.stat().st_mtime
+    if not is_there:
+        with waiting() as progress:
+            judged = check(
+                target, model=model, workload=workload, store=store, report=True, progress=progress
+            )
+        if judged.no_report:
+            raise ReportError(judged.no_report)
+    console = Terminal()
+    console.print(f"report  {page}")
+    open_in_browser(page, console)
+    return ExitCode.VALID
+
+
+def open_in_browser(report: Path, console: Console) -> None:
+    """Open ``report`` in a browser, or say that there is none."""
+    # The browser inherits standard output, where its remarks would spoil the JSON.
+    sys.stdout.flush()
+    output = os.dup(1)
+    os.dup2(2, 1)
+    try:
+        is_open = webbrowser.open(report.resolve().as_uri())
+    finally:
+        os.dup2(output, 1)
+        os.close(output)
+    if not is_open:
+        said = "No browser was found; set $BROWSER to your browser's command."
+        console.print(said, style="yellow")
+
+
+def _operation_table(history: History) -> Table:
+    measured = stats(history)
+    table = Table("function", "ok", "failed", "unknown", "p50 ms", "p99 ms", "max ms")
+    for f, counts in measured.by_function.items():
+        took = measured.latency.get(f)
+        times = () if took is None else (took.p50, took.p99, took.max)
+        numbers = (f"{count:,}" for count in (counts.ok, counts.failed, counts.unknown))
+        table.add_row(f, *numbers, *(f"{ns / 1e6:.1f}" for ns in times))
+    return table
+
+
+def _fault_table(windows: Sequence[FaultWindow]) -> Table:
+    faults = Table("from s", "to s", "fault", "nodes", "detail", "what it did")
+    for fault in windows:
+        faults.add_row(
+            f"{fault.began / 1e9:.1f}",
+            f"{fault.ended / 1e9:.1f}",
+            fault.kind,
+            list_names(fault.nodes),
+            abridge_cuts(fault.detail),
+            fault.evidence,
+        )
+    return faults
+
+
+def _fault_json(fault: FaultWindow) -> dict[str, object]:
+    return {
+        "kind": fault.kind,
+        "nodes": list(fault.nodes),
+        "detail": fault.detail,
+        "began_ns": fault.began,
+        "ended_ns": fault.ended,
+        "evidence": fault.evidence,
+        "effect": fault.effect,
+    }
