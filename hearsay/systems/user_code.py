@@ -22,7 +22,6 @@ from typing import Any, Final
 
 from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.affinity import Affinity
 from hearsay.systems.hosts.host import Host, follow_tasks, on, stay_on
 from hearsay.systems.mailbox import Mailbox
 from hearsay.systems.wake_chain import WakeChain
@@ -138,10 +137,6 @@ class UserLoop:
         self._jobs = Mailbox(self._loop, self._begin)
         self._answers = Mailbox(asyncio.get_running_loop(), Job.end)
         self._chain = WakeChain(self._answers.deliver)
-        self._affinity = Affinity()
-        self._affinity.apply_while_waiting(self._loop)
-        self._affinity.apply_while_waiting(asyncio.get_running_loop())
-        self._looking = in_background(self._affinity.follow_load())
         self._thread.start()
 
     def start(self, job: Job) -> None:
@@ -178,13 +173,11 @@ class UserLoop:
             and the result names the file and line at which it is stuck.
         """
         self._is_over = True
-        self._looking.cancel()
         self._loop.call_soon_threadsafe(self._loop.stop)
         await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
         return blocked_at(self._thread)
 
     def _call_in_turn(self, job: Job) -> None:
-        self._affinity.apply()
         self._chain.pass_on()
         if not job.is_cancelled:  # The client may be closed by now.
             self._call(job, self._chain.waiting)

@@ -11,10 +11,9 @@ from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from copy import copy
-from http.client import HTTPException
+from http.client import HTTPConnection, HTTPException, HTTPResponse
 from itertools import chain
 from shutil import rmtree
-from socket import create_connection
 from subprocess import check_output
 from typing import Any, Literal, Self
 
@@ -63,46 +62,36 @@ def flatten(events: list[tuple[int, Any]]) -> tuple[Any, ...]:
 
 
 class Gateway:
-    """A connection to etcd's JSON gateway.  `http.client` would take most of a call's time."""
+    """A connection to etcd's JSON gateway.  It never repeats a request."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        self.open()
+        self.connection = HTTPConnection(node.host, node.port(), timeout=5)
+        self.connection.connect()
 
-    def open(self) -> None:
-        with create_connection((self.node.host, self.node.port()), timeout=5) as connection:
-            self.file = connection.makefile("rwb")  # It keeps the connection open.
-
-    def send(self, path: str, question: object = None) -> int:
-        """Send a request; return the length of the answer in `file`, or -1 if it has no limit."""
-        if self.file.closed:
-            self.open()
-        method, body = ("GET", "") if question is None else ("POST", json.dumps(question))
-        # In HTTP/1.0, no answer comes in chunks: a long one ends with the connection.
-        head = f"{method} {path} HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: {len(body)}"
-        self.file.write(f"{head}\r\n\r\n{body}".encode())
-        self.file.flush()
-        status, length = self.file.readline(), -1
-        while (header := self.file.readline()) != b"\r\n":
-            if not header:
-                raise ConnectionResetError("the connection ended before the answer came")
-            if header.startswith(b"Content-Length:"):
-                length = int(header.partition(b":")[2])
-        if b" 200 " not in status:  # The call may still have been executed.
-            raise HTTPException(self.receive(length)["message"])
-        return length
-
-    def receive(self, length: int) -> Any:
-        answer = self.file.read(length)
-        if length < 0:
-            self.file.close()
-        return json.loads(answer)
+    def send(self, path: str, question: object = None) -> HTTPResponse:
+        method, body = ("GET", None) if question is None else ("POST", json.dumps(question))
+        self.connection.request(method, path, body)
+        answer = self.connection.getresponse()
+        if answer.status != 200:  # The call may still have been executed.
+            raise HTTPException(json.load(answer)["message"])
+        return answer
 
     def ask(self, method: str, question: object) -> Any:
-        return self.receive(self.send(f"/v3/{method}", question))
+        return json.load(self.send(f"/v3/{method}", question))
 
     def close(self) -> None:
-        self.file.close()
+        self.connection.close()
+
+
+class Watch(Gateway):
+    """A stream of the changes of a log; `start` is the revision that comes next."""
+
+    def __init__(self, node: Node, log: str, start: int) -> None:
+        super().__init__(node)
+        self.start = start
+        request = {**keys_under(log), "start_revision": start}
+        self.lines = self.send("/v3/watch", {"create_request": request})
 
 
 class Client(Gateway):
@@ -114,7 +103,7 @@ class Client(Gateway):
         self.lease_s = lease
         self.seen: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
         self.written: dict[str, Any] = {}
-        self.watches: dict[str, tuple[int, Gateway]] = {}  # Each log's next revision, and stream.
+        self.watches: dict[str, Watch] = {}
 
     def call(self, call: Call) -> Outcome:
         self.seen, self.written = {}, {}
@@ -194,17 +183,15 @@ class Client(Gateway):
         if not stored:
             return ()
 
-        at, stream = self.watches.pop(log, (0, None))
-        if stream is None or at != start:
+        stream = self.watches.pop(log, None)
+        if stream is None or stream.start != start:
             if stream:
                 stream.close()
-            stream = Gateway(self.node)
-            request = {**keys_under(log), "start_revision": start}
-            stream.send("/v3/watch", {"create_request": request})
+            stream = Watch(self.node, log, start)
 
         events: list[tuple[int, Any]] = []
         while start <= stored[-1][0]:
-            result = json.loads(stream.file.readline())["result"]
+            result = json.loads(stream.lines.readline())["result"]
             if "compact_revision" in result:
                 stream.close()
                 # The history is gone, and etcd ends the watch.  Take the rest from the stored
@@ -212,11 +199,11 @@ class Client(Gateway):
                 return flatten([*events, *(event for event in stored if event[0] >= start)])
             events += (decode(event["kv"]) for event in result.get("events", ()))
             start = events[-1][0] + 1 if events else start
-        self.watches[log] = start, stream
+        stream.start, self.watches[log] = start, stream
         return flatten(events)
 
     def close(self) -> None:
-        for _, stream in self.watches.values():
+        for stream in self.watches.values():
             stream.close()
         super().close()
 
@@ -301,7 +288,7 @@ class Etcd(System):
         with closing(Gateway(node)) as client:
             state = client.ask("maintenance/status", {})
             # That answer has the term of the last applied entry; a new leader's own is higher.
-            raft = client.receive(client.send("/debug/vars"))["raft.status"]
+            raft = json.load(client.send("/debug/vars"))["raft.status"]
         commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
         return Status(
             term=raft["term"],
@@ -361,7 +348,7 @@ class Etcd(System):
     def snapshot(self, node: Node) -> None:
         """The node sends a backup of its database."""
         with closing(Gateway(node)) as gateway:
-            gateway.file.read(gateway.send("/v3/maintenance/snapshot", {}))
+            gateway.send("/v3/maintenance/snapshot", {}).read()
 
 
 system = Etcd()

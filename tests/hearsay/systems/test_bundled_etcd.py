@@ -7,7 +7,7 @@ import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
-from http.client import HTTPException, parse_headers
+from http.client import HTTPException, IncompleteRead, parse_headers
 from pathlib import Path
 
 import pytest
@@ -22,7 +22,7 @@ COMMITTED = {"succeeded": True, "header": {"revision": "3"}}
 def answer(content: object, status: str = "200 OK", *, has_length: bool = True) -> bytes:
     body = json.dumps(content)
     length = f"Content-Length: {len(body)}\r\n" if has_length else ""
-    return f"HTTP/1.0 {status}\r\n{length}\r\n{body}".encode()
+    return f"HTTP/1.1 {status}\r\n{length}\r\n{body}".encode()
 
 
 @contextmanager
@@ -74,7 +74,7 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
     pairs = [{"value": encode(10 * at), "mod_revision": str(at)} for at in (3, 2)]
     last = {"compact_revision": "3"} if is_compacted else {"events": [{"kv": pairs[0]}]}
     lines = "".join(f"{json.dumps({'result': result})}\n" for result in ({"created": True}, last))
-    stream = b"HTTP/1.0 200 OK\r\n\r\n" + lines.encode()
+    stream = f"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{len(lines):x}\r\n{lines}\r\n".encode()
     with client_of([answer({"kvs": pairs})], [stream]) as (client, _):
         shown = client.call(Txn("k", (Poll("k", 1),)))
     assert shown == Ok(((2, 20, 3, 30) if is_compacted else (3, 30),))
@@ -84,9 +84,9 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
     ("said", "error", "words"),
     [
         (answer({"message": "no leader"}, "503 Unavailable"), HTTPException, "no leader"),
-        (b"", ConnectionResetError, "ended before"),
-        (answer(SEVEN)[:20], ConnectionResetError, "ended before"),
-        (answer(SEVEN)[:-1], json.JSONDecodeError, "Expecting"),
+        (b"", ConnectionResetError, "without response"),
+        (answer(SEVEN)[:20], json.JSONDecodeError, "Expecting"),
+        (answer(SEVEN)[:-1], IncompleteRead, "1 more expected"),
     ],
 )
 def test_an_error_or_a_broken_answer_gives_no_outcome(
