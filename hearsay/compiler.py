@@ -4,7 +4,8 @@ Compiling a kernel takes up to ten seconds, far longer than most checks. So a ke
 the cache (see ``hearsay.kernel_cache``) is interpreted, as the Python function that it is, until it
 has done enough work to deserve the compiler. The results are the same either way.
 
-Numba has no public means for this; tests/hearsay/test_compiler.py checks the private ones.
+Numba has no public means for this, so pyproject.toml admits only one of its minor versions. If the
+private ones are missing all the same, every kernel is compiled at its first call.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from typing import Any, Final, TypeVar, cast
 
 import numpy as np
 from numba import config, njit
-from numba.core.caching import FunctionCache
+from numba.core.caching import FunctionCache, IndexDataCacheFile
 from numba.core.compiler_lock import global_compiler_lock
 from numba.core.dispatcher import Dispatcher
 from numba.core.registry import CPUDispatcher
@@ -42,6 +43,12 @@ _PLAIN: Final = "__plain__"
 """A global name that only interpreted kernels have."""
 _TURN_SECONDS: Final = 60.0
 """How long to wait for another process that compiles the same kernel; it may have been stopped."""
+_PRIVATE: Final = (
+    (CPUDispatcher, "_compile_for_args"),
+    (FunctionCache, "_index_key"),
+    (IndexDataCacheFile, "_load_index"),
+)
+"""The private methods of numba that ``_Kernel`` overrides or calls."""
 
 
 def kernel(function: _Function, *, is_hot: bool = False, **options: bool) -> _Function:
@@ -51,6 +58,8 @@ def kernel(function: _Function, *, is_hot: bool = False, **options: bool) -> _Fu
     """
     if vars(config)["DISABLE_JIT"]:
         return function
+    if not all(hasattr(owner, name) for owner, name in _PRIVATE):
+        return cast("_Function", njit(cache=True, **options)(function))
     dispatcher = _Kernel(function, targetoptions={"nopython": True, **options})
     dispatcher.lines = LINES_MAX if is_hot else 0
     dispatcher.enable_caching()

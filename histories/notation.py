@@ -346,7 +346,7 @@ class _Reader:
                 values = (UNTOLD,)
             case "nothing", Dequeue():
                 pass
-            case "" | "ok" | "done", _ if answers_with(call, 0):  # Older files say "done".
+            case "" | "ok", _ if answers_with(call, 0):
                 pass
             case _:
                 raise self._no_outcome(words, call)

@@ -122,7 +122,7 @@ def inspector_class(options: RunOptions) -> type[Inspector]:
     Raises:
         BadInput: The user's class cannot be loaded.
     """
-    # Simulated and older runs do not name theirs, so the table answers for Hearsay's own systems.
+    # Simulated runs do not name theirs, so the table answers for Hearsay's own systems.
     if (entry := SYSTEMS.get(options.system)) is not None:
         return resolve_name(entry.inspector) if entry.inspector else Inspector
     if not options.inspector:

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
+from hearsay.systems.hosts.host import HostLoop
 from hearsay.wall_clock import monotonic_ns
 
 Answer = TypeVar("Answer")
@@ -19,7 +20,7 @@ STALL_MIN_NS: Final = 1_000_000_000
 """The loop reads its clock at least at each beat, so a gap of this length is a *stall*."""
 
 
-class RunLoop(asyncio.SelectorEventLoop):
+class RunLoop(HostLoop):
     """An event loop whose time is that of ``clock``, in nanoseconds, less all stalls."""
 
     def __init__(self, clock: Callable[[], int] = monotonic_ns) -> None:

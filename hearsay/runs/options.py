@@ -275,11 +275,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     ]
     inspector: str = ""
     """The ``System.inspector`` of the system, so that the run can be judged again without it."""
-    reseeded: dict[str, int] = {}
-    """Seeds that override ``seed`` for single random streams ("workload", "world/network" ...).
-
-    Nothing sets them now, but stored plans may have them, and must still replay.
-    """
     branches: dict[int, int] = {}
     """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
 
@@ -288,7 +283,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
 
     def stream(self, *path: str) -> random.Random:
         """Return the independent random generator named by ``path``, such as ("workload",)."""
-        return derive(self.reseeded.get("/".join(path), self.seed), *path)
+        return derive(self.seed, *path)
 
     def command(self, spelled: Collection[str] = ()) -> str:
         """Return the ``hearsay run`` command for these options, omitting default values.

@@ -33,7 +33,7 @@ def broken_seals(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     A complete trace goes by the name of its node, a partial one by that of its file.
 
     Compare the traces with the digests that were saved at its end.  Yield nothing if none were
-    saved, because the run was killed or an older version made it.
+    saved, because the run was killed.
 
     Raises:
         BadInput: The file of digests is malformed.

@@ -28,7 +28,7 @@ from hearsay.systems.base import Done, OperationClient, all_of
 from hearsay.systems.channel import Channel
 from hearsay.systems.client import Connections, RoutedClient
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.hosts.host import follow_tasks
+from hearsay.systems.hosts.host import run_in_host_loop
 from hearsay.systems.hosts.isolation import drop_connections, flush_output, portable
 from hearsay.systems.interface.node import Node
 from hearsay.wall_clock import pause
@@ -222,7 +222,7 @@ def _be_child(system: GuardedSystem, connection: socket.socket, parent: int) -> 
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_DFL)
         drop_connections(but=connection.fileno())
-        asyncio.run(_serve(system, connection))
+        run_in_host_loop(_serve(system, connection))
     finally:
         os._exit(1)
 
@@ -263,9 +263,7 @@ class _Server:
         self._closing: set[asyncio.Task[None]] = set()
         self._chosen = ""
         self._serving: set[str] = set()
-        loop = asyncio.get_running_loop()
-        loop.set_exception_handler(self._handle)
-        follow_tasks(loop)
+        asyncio.get_running_loop().set_exception_handler(self._handle)
         self._system.open()
 
     def learn(self, name: str, pickled: bytes) -> None:

@@ -22,7 +22,7 @@ from typing import Any, Final
 
 from hearsay.mistakes import Raised, blocked_at, is_ours, raised_by
 from hearsay.system_under_test.processes.background import in_background
-from hearsay.systems.hosts.host import Host, follow_tasks, on, stay_on
+from hearsay.systems.hosts.host import Host, HostLoop, on, stay_on
 from hearsay.systems.mailbox import Mailbox
 from hearsay.systems.wake_chain import WakeChain
 from hearsay.wall_clock import monotonic_ns, pause
@@ -128,8 +128,7 @@ class UserLoop:
     """
 
     def __init__(self) -> None:
-        self._loop = asyncio.new_event_loop()
-        follow_tasks(self._loop)
+        self._loop = HostLoop()
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_over = False
         self._tasks: set[asyncio.Task[None] | None] = set()

@@ -57,6 +57,16 @@ def test_a_kernel_is_interpreted_until_it_takes_too_long(
     assert said == ["compiling"]
 
 
+def test_a_kernel_is_compiled_at_once_if_numba_lacks_a_private_method(
+    fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(compiler, "_PRIVATE", (*compiler._PRIVATE, (numba.njit, "_renamed")))
+    kernel, later = fresh(), fresh()
+    assert kernel(np.zeros(1, np.int64), 10) == later(np.zeros(1, np.int64), 10) == (90, True)
+    assert kernel.signatures
+    assert later.stats.cache_hits
+
+
 def test_a_kernel_is_not_stored_while_another_process_compiles_it(
     fresh: Callable[[], Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -95,14 +95,8 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
 
 
 def with_seed(plan: Plan, seed: int) -> Plan:
-    """Return the plan with every random choice drawn from ``seed``.
-
-    The options that override the seed for a part of the run, ``reseeded`` and ``branches``, are
-    cleared.
-    """
-    return dataclasses.replace(
-        plan, options=replace(plan.options, seed=seed, reseeded={}, branches={})
-    )
+    """Return the plan with every random choice drawn from ``seed``, and so without branches."""
+    return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
 
 
 def _with_world(plan: Plan, **changes: Any) -> Plan:

@@ -10,9 +10,9 @@ import asyncio
 import os
 import socket
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -66,7 +66,7 @@ def stay_on(host: Host) -> None:
 def on(host: Host | None) -> Iterator[None]:
     """Run the block, and the tasks that it starts, on ``host``; with ``None``, where it is.
 
-    The block may ``await`` if its event loop was given to ``follow_tasks``.
+    The block may ``await`` if its event loop is a ``HostLoop``.
     """
     token = _WANTED.set(host or _WANTED.get())
     try:
@@ -88,23 +88,23 @@ def from_here(function: Callable[..., Answer]) -> Callable[..., Answer]:
     return function if host is None else call
 
 
-def follow_tasks(loop: asyncio.AbstractEventLoop) -> None:
-    """Make the thread of ``loop`` move to the host of each task before it lets that task go on.
+class HostLoop(asyncio.SelectorEventLoop):
+    """An event loop whose thread moves to the host of each task before it lets that task go on."""
 
-    This does nothing unless the caller is on a host.
-    """
-    if _WANTED.get() is None:
-        return
-    soon, in_executor = loop.call_soon, loop.run_in_executor
+    def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+        # Every step of a task goes through this method, with the task's context.
+        if (_WANTED.get() if context is None else context.get(_WANTED)) is not None:
+            callback = partial(_after_moving, callback)
+        return super().call_soon(callback, *args, context=context)
 
-    def call_soon(callback: Callable[..., object], *arguments: object, context: Any = None) -> Any:
-        return soon(partial(_after_moving, callback, *arguments), context=context)
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:  # type: ignore[override]
+        return super().run_in_executor(executor, from_here(func), *args)
 
-    def run_in_executor(executor: Any, function: Callable[..., object], *arguments: object) -> Any:
-        return in_executor(executor, from_here(function), *arguments)
 
-    # asyncio has no hook for this, but every step of a task goes through ``call_soon``.
-    vars(loop).update(call_soon=call_soon, run_in_executor=run_in_executor)
+def run_in_host_loop(work: Coroutine[Any, Any, Answer]) -> Answer:
+    """Do what ``asyncio.run`` does, in a new ``HostLoop``."""
+    with asyncio.Runner(loop_factory=HostLoop) as runner:
+        return runner.run(work)
 
 
 def _after_moving(callback: Callable[..., object], *arguments: object) -> None:

@@ -27,7 +27,7 @@ from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.control import CLIENTS
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.hosts import netlink
-from hearsay.systems.hosts.host import HARNESS, Host, follow_tasks, on, stay_on
+from hearsay.systems.hosts.host import HARNESS, Host, HostLoop, on, run_in_host_loop, stay_on
 from hearsay.systems.hosts.isolation import is_isolated, isolated
 from hearsay.systems.interface.node import Node
 
@@ -57,6 +57,7 @@ class Hosts:
             OSError: The kernel refuses.
         """
         assert is_isolated(), "the machine's own network must never be changed"
+        assert isinstance(asyncio.get_running_loop(), HostLoop), "tasks would end up on any host"
         self._ports = _numbers(ports)
         self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
         self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
@@ -64,7 +65,6 @@ class Hosts:
         self._hosts = {name: clients.neighbour(name) for name in (HARNESS, *nodes)}
         self._hosts[CLIENTS] = clients
         stay_on(clients)
-        follow_tasks(asyncio.get_running_loop())
         for host in self._hosts.values():
             with on(host):
                 _boot()
@@ -115,7 +115,7 @@ def why_no_hosts() -> str | None:
         Hosts(["n0"], (), random.Random(0)).close()
 
     try:
-        isolated(lambda _: asyncio.run(attempt()))
+        isolated(lambda _: run_in_host_loop(attempt()))
     except OSError as error:
         return (
             f"this machine does not let Hearsay make network namespaces ({error}); use --network"

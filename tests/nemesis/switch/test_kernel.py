@@ -13,7 +13,7 @@ import pytest
 from hearsay.system_under_test.conditions import Cut, HalfOpen, Refusing, SlowClose, Throttled
 from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.names import SECOND, Nanos
-from hearsay.systems.hosts.host import on
+from hearsay.systems.hosts.host import on, run_in_host_loop
 from hearsay.systems.hosts.isolation import isolated
 from hearsay.systems.hosts.network import Hosts, why_no_hosts
 
@@ -146,4 +146,4 @@ def test_on_real_hosts(story: Callable[[Lan], Awaitable[None]]) -> None:
 
     if (why := why_no_hosts()) is not None:
         pytest.skip(why)
-    isolated(lambda _: asyncio.run(tell()))
+    isolated(lambda _: run_in_host_loop(tell()))

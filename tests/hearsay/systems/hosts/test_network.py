@@ -25,7 +25,7 @@ from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.hosts.host import HARNESS, on
+from hearsay.systems.hosts.host import HARNESS, on, run_in_host_loop
 from hearsay.systems.hosts.isolation import isolated
 from hearsay.systems.hosts.network import Hosts, why_no_hosts
 from hearsay.systems.processes import SystemRunner
@@ -83,7 +83,7 @@ class Tellers(System):
 
 
 def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
-    return isolated(lambda _: asyncio.run(main()))
+    return isolated(lambda _: run_in_host_loop(main()))
 
 
 def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_path: Path) -> None:
