@@ -51,7 +51,7 @@ _PRIVATE: Final = (
 """The private methods of numba that ``_Kernel`` overrides or calls."""
 
 
-def kernel(function: _Function, *, is_hot: bool = False, **options: bool) -> _Function:
+def kernel(function: _Function, *, is_hot: bool = False, **options: Any) -> _Function:
     """Return ``function`` as a cached kernel; ``options`` are those of ``numba.njit``.
 
     A kernel that ``is_hot`` gets only large jobs, and is never interpreted.

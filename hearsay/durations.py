@@ -47,7 +47,7 @@ def parse_duration(value: object, unit: Unit = "s") -> float:
     else:
         number = _number(value)
         if unit == "ms" and 0 <= number < math.inf:
-            raise BadInput(f"{value} needs a unit: write {value}ms or {value}s")
+            raise BadInput(f"{number:g} needs a unit: write {number:g}ms or {number:g}s")
     if not math.isfinite(number):
         forms = "30s, 5m, 1h30m or 250ms" + (", or as a number of seconds" if unit == "s" else "")
         raise BadInput(f"{value!r} is not a duration; write it like {forms}")

@@ -131,7 +131,7 @@ def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[st
             typed["set"] += [] if text == DEFAULT else [f"{name.removeprefix(SETTING)}={text}"]
         elif name in (CLIENTS, KEYS):
             typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
-        elif name in (WORKLOAD, FAULTS):
+        elif name in (WORKLOAD, FAULTS, TIMEOUT):
             plain[name] = text
         elif (name, text) not in _PLAIN.items():
             plain[name] = True if name == AT_EVENTS else int(text)

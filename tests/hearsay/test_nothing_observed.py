@@ -99,7 +99,7 @@ def code_of(path: Path, asked: CheckOptions) -> ExitCode:
 @pytest.mark.parametrize(
     "asked",
     deep_after(len(MODELS), QUESTIONS),
-    ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}",
+    ids=lambda asked: f"{asked.model or asked.workload}-{''.join(asked.consistency_models)}",
 )
 def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path]) -> None:
     judged = 0

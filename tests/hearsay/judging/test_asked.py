@@ -24,7 +24,7 @@ def judged_by(workload: str, promise: str, **typed: str) -> str:
     match checkers_of(options)[0]:
         case LinearizabilityChecker():
             return "linearizable"
-        case WeakerChecker(consistency_model=condition):
+        case WeakerChecker(condition=condition):
             return condition.value
         case TransactionChecker(models=models):
             return ", ".join(models)

@@ -74,7 +74,8 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
     pairs = [{"value": encode(10 * at), "mod_revision": str(at)} for at in (3, 2)]
     last = {"compact_revision": "3"} if is_compacted else {"events": [{"kv": pairs[0]}]}
     lines = "".join(f"{json.dumps({'result': result})}\n" for result in ({"created": True}, last))
-    stream = f"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{len(lines):x}\r\n{lines}\r\n".encode()
+    head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+    stream = f"{head}{len(lines):x}\r\n{lines}\r\n".encode()
     with client_of([answer({"kvs": pairs})], [stream]) as (client, _):
         shown = client.call(Txn("k", (Poll("k", 1),)))
     assert shown == Ok(((2, 20, 3, 30) if is_compacted else (3, 30),))
