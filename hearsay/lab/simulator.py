@@ -15,22 +15,17 @@ from hearsay.checker.base import Budget
 from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.explorers import explorer_of, plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.shrinking.regression import (
     Regression,
-    pytest_file,
     shrink_to_regression,
-    write_regression,
+    store_regression,
 )
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.library.judged_run import JudgedRun
-from hearsay.report.from_run import store_verdict
-from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import deadline_after, spent_after
@@ -95,22 +90,16 @@ def _similar_plans(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
 
 def _store(place: WorkerSettings, item: Shrink, regression: Regression) -> SmallRun:
     """Store the shrunk run together with its regression test."""
-    store, simulated = RunStore(Path(place.store)), simulate(regression.plan)
-    record = record_of(
-        regression.options,
+    judged = store_regression(
+        RunStore(Path(place.store)),
+        regression,
         f"hearsay shrink {item.run.rpartition('/')[2]}",
-        (),
-        0,
-        world=regression.world,
-        script=regression.plan.script,
+        _budget(place.budget.check_seconds),
         campaign=place.campaign,
     )
-    run = write_run(store, record, simulated)
-    write_regression(run.shrunk, regression)
-    run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    store_verdict(store, run, analyze(run, _budget(place.budget.check_seconds)))
-    shape = tuple(event.kind for event in simulated.events if isinstance(event, FaultBegan))
-    return SmallRun(run, shape, regression.story)
+    assert judged.directory is not None
+    shape = tuple(event.kind for event in judged.events if isinstance(event, FaultBegan))
+    return SmallRun(judged.directory, shape, regression.story)
 
 
 def _budget(seconds: float) -> Budget:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from typing import Final
 
@@ -15,21 +14,15 @@ from hearsay.checker.verdict import Verdict
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.running.shrink import ShrinkOptions
 from hearsay.exit_codes import ExitCode
-from hearsay.files import writing
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.shrinking.regression import (
-    Regression,
-    pytest_file,
     regression_of,
-    write_regression,
+    store_regression,
 )
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, steps_of
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
-from hearsay.library.judged_run import judge_run
-from hearsay.runs.provenance import record_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.failure import stored_verdicts, wanted_anomalies
@@ -79,15 +72,10 @@ def shrink_simulated(
     for line in regression.story:
         console.print(f"  {line}")
     anomaly = () if chosen.anomaly is None else ("--anomaly", chosen.anomaly)
-    record = record_of(
-        regression.options,
-        first.command("shrink", *anomaly),
-        tuple(sys.argv[1:]),
-        0,
-        world=regression.world,
-        script=shrinking.best.script,
-    )
-    return _store(runs, record, shrinking.best, regression, console)
+    budget = Budget(deadline=deadline_after(CHECK_SECONDS))
+    judged = store_regression(runs, regression, first.command("shrink", *anomaly), budget)
+    assert judged.directory is not None
+    return conclude(judged, console, [f"test    {judged.directory.regression_test}"])
 
 
 def judging() -> Budget:
@@ -148,14 +136,3 @@ def _show(status: Status, now: Shrinking) -> None:
 
 def _size(plan: Plan) -> str:
     return f"{format_count(steps_of(plan), 'step')}, {format_count(plan.options.nodes, 'node')}"
-
-
-def _store(
-    runs: RunStore, record: RunRecord, plan: Plan, regression: Regression, console: Console
-) -> ExitCode:
-    run = write_run(runs, record, simulate(plan))
-    write_regression(run.shrunk, regression)
-    with writing(run.path):
-        run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    judged = judge_run(runs, run, Budget(deadline=deadline_after(CHECK_SECONDS)))
-    return conclude(judged, console, [f"test    {run.regression_test}"])

@@ -6,6 +6,7 @@ the same when workloads change or plans are drawn differently.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -21,10 +22,14 @@ from hearsay.errors import BadInput
 from hearsay.files import read_json, writing
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
+from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
+from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.runs.options import RunOptions
+from hearsay.runs.provenance import record_of
 from hearsay.runs.record import SCHEMA_VERSION, Script
+from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 
@@ -111,6 +116,21 @@ def shrink_to_regression(
     if shrinking.best.script is None:
         return None
     return regression_of(shrinking.best, shrinking.failure)
+
+
+def store_regression(
+    runs: RunStore, regression: Regression, command: str, budget: Budget, *, campaign: str = ""
+) -> JudgedRun:
+    """Store the shrunk run with its regression test, and judge it; ``command`` has shrunk it."""
+    plan, arguments = regression.plan, () if campaign else tuple(sys.argv[1:])
+    record = record_of(
+        plan.options, command, arguments, 0, world=plan.world, script=plan.script, campaign=campaign
+    )
+    run = write_run(runs, record, simulate(plan))
+    write_regression(run.shrunk, regression)
+    with writing(run.path):
+        run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
+    return judge_run(runs, run, budget)
 
 
 def encode(regression: Regression) -> bytes:
