@@ -257,7 +257,7 @@ def test_report_of_a_file_is_written_again_when_the_file_has_changed(
     assert page.read_text() == "the old one"
     os.utime(page, (0, 0))
     assert hearsay_here("report", file).returncode == 0
-    assert "Invalid" in page.read_text()
+    assert "<title>INVALID" in page.read_text()
     assert opened == [page.as_uri()] * 2
 
 
