@@ -92,7 +92,7 @@ class _Theme:
 _PLAIN: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
 _DENSE: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
-_PATIENT: Final = {TIMEOUT: str(LONG_TIMEOUT_MS), CLIENTS: "pinned", RATE: "100"}
+_PATIENT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _ALONE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
 _CALM: Final = _Theme(6, always=_PLAIN, at_first={CLIENTS: "roaming", RATE: "400"})
 _THEMES: Final = (
@@ -131,7 +131,7 @@ def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[st
             typed["set"] += [] if text == DEFAULT else [f"{name.removeprefix(SETTING)}={text}"]
         elif name in (CLIENTS, KEYS):
             typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
-        elif name in (WORKLOAD, FAULTS):
+        elif name in (WORKLOAD, FAULTS, TIMEOUT):
             plain[name] = text
         elif (name, text) not in _PLAIN.items():
             plain[name] = True if name == AT_EVENTS else int(text)

@@ -15,22 +15,17 @@ from hearsay.checker.base import Budget
 from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.bug_hunt import plan_of
+from hearsay.lab.exploration.explorers import explorer_of, plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.shrinking.regression import (
     Regression,
-    pytest_file,
     shrink_to_regression,
-    write_regression,
+    store_regression,
 )
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.library.judged_run import JudgedRun
-from hearsay.report.from_run import store_verdict
-from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.wall_clock import deadline_after, spent_after
@@ -43,7 +38,7 @@ class RaftSimulator(Simulator):
     """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
 
     def check(self, task: Task) -> None:
-        draw_plan(task.seed, task.given)
+        _plan(task)
 
     def run(
         self,
@@ -56,7 +51,7 @@ class RaftSimulator(Simulator):
     ) -> JudgedRun:
         return run_and_judge_simulated(
             store,
-            simulate(draw_plan(task.seed, task.given)),
+            simulate(_plan(task)),
             task.command(),
             check_seconds=check_seconds,
             keep_valid=keep_valid,
@@ -81,32 +76,30 @@ class RaftSimulator(Simulator):
         return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
 
 
+def _plan(task: Task) -> Plan:
+    return explorer_of(task.explore)(draw_plan(task.seed, task.given))
+
+
 def _similar_plans(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
     """Return the plan of a simulated run, or up to ``SIMILAR_RUNS_MAX`` plans like a live one."""
     if not item.task.live:
-        return iter((draw_plan(item.task.seed, item.task.given),))
+        return iter((_plan(item.task),))
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 
 
 def _store(place: WorkerSettings, item: Shrink, regression: Regression) -> SmallRun:
     """Store the shrunk run together with its regression test."""
-    store, simulated = RunStore(Path(place.store)), simulate(regression.plan)
-    record = record_of(
-        regression.options,
+    judged = store_regression(
+        RunStore(Path(place.store)),
+        regression,
         f"hearsay shrink {item.run.rpartition('/')[2]}",
-        (),
-        0,
-        world=regression.world,
-        script=regression.plan.script,
+        _budget(place.budget.check_seconds),
         campaign=place.campaign,
     )
-    run = write_run(store, record, simulated)
-    write_regression(run.shrunk, regression)
-    run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    store_verdict(store, run, analyze(run, _budget(place.budget.check_seconds)))
-    shape = tuple(event.kind for event in simulated.events if isinstance(event, FaultBegan))
-    return SmallRun(run, shape, regression.story)
+    assert judged.directory is not None
+    shape = tuple(event.kind for event in judged.events if isinstance(event, FaultBegan))
+    return SmallRun(judged.directory, shape, regression.story)
 
 
 def _budget(seconds: float) -> Budget:

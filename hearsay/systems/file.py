@@ -123,7 +123,9 @@ def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
     """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
     defaults: dict[str, Any] = {
         "faults": system.defaults.faults,
-        "timeout": system.defaults.timeout_ms,
+        "timeout": None
+        if (timeout_ms := system.defaults.timeout_ms) is None
+        else f"{timeout_ms}ms",
     }
     if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
         defaults["concurrency"] = nodes  # Each node gets a client.

@@ -26,7 +26,7 @@ from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes import linux
 from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.hosts.host import HARNESS, on
+from hearsay.systems.hosts.host import HARNESS, on, run_in_host_loop
 from hearsay.systems.hosts.isolation import isolated
 from hearsay.systems.hosts.network import Hosts, why_no_hosts
 from hearsay.systems.user_code import UserThread
@@ -83,7 +83,7 @@ class Tellers(System):
 
 
 def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
-    return isolated(lambda _: asyncio.run(main()))
+    return isolated(lambda _: run_in_host_loop(main()))
 
 
 def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_path: Path) -> None:
@@ -253,7 +253,7 @@ class Mine(Tellers):
     network = "proxies"
 
 async def as_in_a_notebook():
-    options = {"nodes": 2, "faults": "none", "time": 1, "timeout": 60_000, "store": sys.argv[1]}
+    options = {"nodes": 2, "faults": "none", "time": 1, "timeout": "60s", "store": sys.argv[1]}
     run = hearsay.run(Mine(), workload=Greetings(), network="hosts", **options)
     assert run, run
 

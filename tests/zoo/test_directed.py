@@ -1,0 +1,31 @@
+"""Every bug of the zoo has a directed schedule that reveals this bug and no other."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.directed.judging import JudgedWorld, judge_schedule
+from tests.directed.transcript import replay
+from tests.golden_files import GoldenFiles
+from tests.zoo.command import TRANSCRIPTS
+
+
+def script(name: str) -> Path:
+    return TRANSCRIPTS / f"{name}.txt"
+
+
+@pytest.mark.parametrize("name", CATALOGUE)
+def test_the_schedule_of_a_bug_comes_out_as_written(name: str, golden: GoldenFiles) -> None:
+    golden.check(script(name), replay(script(name).read_text(), JudgedWorld().handle))
+
+
+@pytest.mark.parametrize("name", CATALOGUE)
+def test_the_schedule_reveals_the_bug_and_is_quiet_without_it(name: str) -> None:
+    assert judge_schedule(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
+
+
+def test_no_schedule_is_left_over() -> None:
+    assert {path.stem for path in TRANSCRIPTS.glob("*.txt")} == set(CATALOGUE)

@@ -1,0 +1,31 @@
+"""Each mutant has either a live hunt with suitable faults, or a stated reason for having none.
+
+These tests check only how the hunts are set up; the live campaigns run them.
+"""
+
+from __future__ import annotations
+
+from hearsay.driver.planning import plan_faults
+from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
+from hearsay.runs.resolve import check_options
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.live_bug_hunt import options_of_live_run, why_not_live
+
+
+def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:
+    reasons = {name: why_not_live(mutant) for name, mutant in CATALOGUE.items()}
+    live = [name for name, reason in reasons.items() if reason is None]
+    assert len(live) >= 30
+    for name in live:
+        options = options_of_live_run(CATALOGUE[name], 1, 10.0)
+        check_options(options)
+        assert plan_faults(options).steps
+
+
+def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> None:
+    options = options_of_live_run(CATALOGUE["lease-after-sleep"], 1, 10.0)
+    assert (options.faults, options.reads, options.workload) == (("pause",), "lease", "register")
+    options = options_of_live_run(CATALOGUE["read-skew"], 1, 10.0)
+    assert (options.faults, options.workload) == ((), "append")
+    options = options_of_live_run(CATALOGUE["vote-in-two-steps"], 1, 10.0)
+    assert (options.at_once, options.rate_hz) == (OVERLAPPING, QUIET_HZ)
