@@ -91,7 +91,7 @@ def _place(owner: type, name: str) -> str:
     try:
         lines, first = inspect.getsourcelines(owner)
     except (OSError, TypeError):
-        return owner.__module__
+        return "in a class without a source file"
     found = (at for at, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line))
     return f"{inspect.getsourcefile(owner)}:{first + next(found, 0)}"
 

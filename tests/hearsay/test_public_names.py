@@ -20,6 +20,7 @@ HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
 MaelstromClient MaelstromError MalformedAnswer
 Inspector Invalid Diagnosis Messages Arrow Evidence Wait
+Command Controlled Reconfigurable Replicated Settling Campaign Clients Defaults Files Logs
 Multiplexed InnerCall Status LogEntry
 """
 

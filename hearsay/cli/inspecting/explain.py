@@ -27,7 +27,6 @@ from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import list_names
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.library.check import check, report_of
-from hearsay.nemesis.partition import abridge_cuts
 from hearsay.report.text import (
     explanation_lines,
     fault_lines,
@@ -157,7 +156,7 @@ def _fault_table(windows: Sequence[FaultWindow]) -> Table:
             f"{fault.ended / 1e9:.1f}",
             fault.kind,
             list_names(fault.nodes),
-            abridge_cuts(fault.detail),
+            fault.detail,
             fault.evidence,
         )
     return faults

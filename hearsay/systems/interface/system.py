@@ -422,7 +422,8 @@ BASES: Final = (System, Replicated, Reconfigurable, Controlled)
 def overrides(system: System, method: str) -> bool:
     """Return whether the class of ``system`` overrides this method of one of the ``BASES``."""
     base: type = next(base for base in BASES if method in vars(base))
-    return isinstance(system, base) and getattr(type(system), method) is not vars(base)[method]
+    own = getattr(type(system), method, None)  # "log" may be the name of an option.
+    return isinstance(system, base) and callable(own) and own is not vars(base)[method]
 
 
 def knows_leader(system: System) -> bool:

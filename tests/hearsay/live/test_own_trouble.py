@@ -133,7 +133,7 @@ def test_a_users_fault_that_raises_is_bad_input(tmp_path: Path, method: str, fau
         raise PermissionError("not allowed")
 
     methods: dict[str, Any] = {"pause": lambda *_: None, "resume": lambda *_: None, method: refuse}
-    said, code = failure_of(tmp_path, type("Refusing", (Idle,), methods)(), fault)
+    said, code = failure_of(tmp_path, type("Refusing", (Idle, Controlled), methods)(), fault)
     assert code == 2
     assert "PermissionError: not allowed" in said
 

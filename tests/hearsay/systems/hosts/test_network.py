@@ -78,8 +78,8 @@ class Tellers(System):
     def connect(self, node: Node) -> Asker:
         return Asker(node)
 
-    def summary(self, nodes: Sequence[Node]) -> str:
-        return ", ".join(ask(node.name) for node in nodes)
+    def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        return Settling(summary=", ".join(ask(node.name) for node in nodes))
 
 
 def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
