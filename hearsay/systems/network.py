@@ -137,7 +137,7 @@ class NodeViews:
     def of_node(self, node: Node) -> tuple[Node, ...]:
         """Return all nodes as ``node`` sees them: the others where it reaches them."""
         return tuple(
-            node if name == node.name else self._reached(node.name, self.planned(name))
+            node if name == node.name else self._reached(None, self.planned(name))
             for name in self._nodes
         )
 
@@ -152,7 +152,7 @@ class NodeViews:
             for node in nodes
         }
 
-    def _reached(self, source: str, node: Node) -> Node:
+    def _reached(self, source: str | None, node: Node) -> Node:
         ways = {name: self._network.address(source, node.name, name) for name in self._services}
         ports = {service: port for service, (_, port) in ways.items()}
         return replace(node, host=ways[self._services[0]][0], ports=ports)

@@ -8,6 +8,7 @@ and can be drawn again.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -18,14 +19,21 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.nemesis.fault import CrashAt, Fault, FlipBit, SkewClock
+from hearsay.nemesis.faults.damage import FileFault
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.shrinking.failure import start_of
 from hearsay.shrinking.simpler_steps import without_triggers
 from hearsay.system_table import BUILT_IN
+from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.names import SECOND
 from hearsay.workloads.generators.scripted import script_of
+
+_STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}
+_SKEW_MAX_NS: Final = 3 * SECOND
 
 
 def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
@@ -59,8 +67,22 @@ def _timed(schedule: Schedule, events: Sequence[Event]) -> Schedule:
     """Replace the triggers by the times at which they fired: the simulator has other events."""
     began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
     *faults, healing = schedule.steps
-    steps = without_triggers(faults, began, start_of(events))
+    timed = without_triggers(faults, began, start_of(events))
+    steps = [replace(step, fault=_simulated(step.fault)) for step in timed]
     return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(s.end_ns for s in steps)]))))
+
+
+def _simulated(fault: Fault) -> Fault:
+    """Return the nearest fault for a node that has no files, system calls or wall clock."""
+    match fault:
+        case CrashAt():
+            return CrashAt(fault.target, _STEPS.get(fault.moment, Moment.PERSIST), fault.count)
+        case FileFault():
+            return FlipBit(fault.target)
+        case SkewClock():  # A simulated clock stands still instead of going back.
+            return replace(fault, offset_ns=max(-_SKEW_MAX_NS, min(_SKEW_MAX_NS, fault.offset_ns)))
+        case _:
+            return fault
 
 
 def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:

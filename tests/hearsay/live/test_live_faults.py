@@ -217,7 +217,7 @@ async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> Non
     full = await inject(FillDisk(Leader()), system.parts, rng)
     (node,) = full.nodes
     await cluster.says(node, "the disk is full")
-    assert await cluster.answers(node)
+    assert system.nodes.runs(node)
     assert (await undo(full, system.parts)).effect
     await cluster.says(node, "there is room on the disk again")
     await cluster.settle()

@@ -10,6 +10,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import CORRECT, Simulated, simulate
 from hearsay.nemesis.plan import Pace
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -47,7 +48,7 @@ class Campaign:
         }
         plan = draw_plan(seed, given)
         world = replace(plan.world, node={**plan.world.node, **self.node})
-        schedule = plan_faults(plan.options, pace=RESTLESS, leader_first=False)
+        schedule = plan_faults(plan.options, SIMULATED, pace=RESTLESS, leader_first=False)
         return simulate(replace(plan, schedule=schedule, world=world), mutant)
 
     def survived(self, seeds: int) -> list[Simulated]:
