@@ -14,8 +14,8 @@ from pathlib import Path
 
 import nox
 
-from hearsay.operating_system import cores
-from hearsay.system_table import SYSTEMS
+from hearsay.base.operating_system import cores
+from hearsay.runs.system_table import SYSTEMS
 
 nox.options.sessions = ["lint", "tests"]
 nox.options.default_venv_backend = "none"

@@ -20,6 +20,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     Execute,
@@ -42,8 +43,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.ports import ReservedPort
 
 CLUSTER: Final = "compaction"
 KEYS: Final = 500

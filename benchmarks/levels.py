@@ -17,11 +17,11 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.simulated_polls import SimulatedPolling
+from hearsay.base.garbage_collection import collect_seldom
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.garbage_collection import collect_seldom
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.simulated.checks import checks_of_traces

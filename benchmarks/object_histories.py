@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from benchmarks.objects import OBJECTS, Turn
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     Call,
     Failed,
@@ -26,7 +27,7 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 _SPAN: Final = 1_000_000
 """The most nanoseconds from an op's invocation to its effect, and from there to its completion."""

@@ -30,10 +30,10 @@ from benchmarks.proxy_peers import (
     serve,
     serve_calls,
 )
-from hearsay.nemesis.proxy.control import ProxyLayer
-from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind
-from hearsay.system_under_test.control import CLIENTS, Link
-from hearsay.wall_clock import cpu_seconds
+from hearsay.base.wall_clock import cpu_seconds
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
+from hearsay.nemesis.links.proxy.control import ProxyLayer
 
 NODE = "server"
 DIRECT, PROXIED, FOLLOWED = "direct", "through a proxy", "through a relay"

@@ -22,13 +22,14 @@ from playwright.sync_api import Page, ViewportSize, sync_playwright
 
 from benchmarks.measure import descendants_cpu_ns, now_ns, percentile
 from benchmarks.object_histories import Case, object_history
+from hearsay.base.names import Nanos
+from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.raft.life import Boot, ClusterLife, Leadership, Point
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.report.page import render
-from hearsay.wall_clock import cpu_seconds
 
 OPERATIONS: Final = (10_000, 50_000, 100_000)
 NODES: Final = ("n0", "n1", "n2")

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import structs
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
 from hearsay.histories.cluster.poll import (
     LogEntry,
@@ -17,13 +18,11 @@ from hearsay.histories.cluster.poll import (
     StatusPoll,
     difference,
 )
-from hearsay.histories.op import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, image_digest
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.types import Entry
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 from hearsay.system_under_test.gossip_raft.simulation.life import Life
-from hearsay.system_under_test.names import MS, NodeId
 
 INTERVALS_MS: Final = (20, 100, 100, 100, 100, 100, 100, 300)
 ANSWERS_MS: Final = (0, 1, 1, 2, 5, 50)

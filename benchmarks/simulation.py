@@ -14,14 +14,14 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
+from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
-from hearsay.garbage_collection import collect_seldom
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.wall_clock import cpu_seconds
 
 SECONDS = 60.0
 CONCURRENCY = 10

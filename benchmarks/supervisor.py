@@ -24,8 +24,8 @@ from benchmarks.measure import Limit
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import FailSync, Fault, FillDisk, LosePower
 from hearsay.nemesis.target import All
-from hearsay.systems.bundled.etcd import Etcd
-from hearsay.systems.interface.node import Node
+from hearsay.system_under_test.databases.etcd import Etcd
+from hearsay.system_under_test.node import Node
 
 PLANS: Final[Mapping[str, Sequence[Fault]]] = {
     "no supervisor": (),

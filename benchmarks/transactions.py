@@ -30,18 +30,19 @@ from numpy.typing import NDArray
 from rich.console import Console
 from rich.table import Table
 
+from hearsay.base.garbage_collection import suspend_collection
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.compile_kernels import compile_kernels
-from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
 
 KEYS_ACTIVE: Final = 5

@@ -6,12 +6,13 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import Final, final
 
+from hearsay.base.names import SECOND
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Txn, function_of
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, SECOND, Op
+from hearsay.histories.op import FOREVER, Op
 
 RECOVERY_MIN_NS: Final = 2 * SECOND
 RECOVERY_MAX_NS: Final = 30 * SECOND

@@ -16,6 +16,7 @@ from typing import (
     runtime_checkable,
 )
 
+from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.verdict import Observations, Verdict
 from hearsay.histories.abridging import WHOLE_MAX, abridge, describe_difference
 from hearsay.histories.call import Call, GenerateId, Ok, Txn
@@ -23,7 +24,6 @@ from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import FrozenDict, freeze, identity
-from hearsay.mistakes import UserCodeFailed
 
 State = TypeVar("State")
 

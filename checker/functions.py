@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from itertools import chain, count, islice
 from typing import Final, TypeAlias
 
+from hearsay.base.mistakes import blaming, mistake_in, watched
 from hearsay.checker.base import Budget, Checker, answers_in
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.history import History
 from hearsay.histories.user_calls import restore_calls
-from hearsay.mistakes import blaming, mistake_in, watched
 
 CheckerFunction: TypeAlias = Callable[[History], Iterable[Anomaly]]
 

@@ -7,10 +7,11 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker, Inconsistent, Model, State, object_of
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, replace_fields
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 
 
 def check_from_initial_state(checker: Checker, history: History, budget: Budget) -> Verdict:

@@ -8,9 +8,10 @@ from typing import Final
 
 import numpy as np
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.columns import OUTCOMES, Columns, Int64s
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, SECOND, Nanos
+from hearsay.histories.op import FOREVER
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
 """A period without answers is reported as unavailability only if it is longer than this."""

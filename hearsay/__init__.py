@@ -17,11 +17,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
+    from hearsay.base.mistakes import UserCodeFailed
     from hearsay.checker.answers import MalformedAnswer
     from hearsay.checker.base import Choice, Inconsistent, Model
     from hearsay.checker.figures import Figure
     from hearsay.checker.verdict import Anomaly, Invalid
-    from hearsay.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -62,16 +63,16 @@ if TYPE_CHECKING:
     from hearsay.library.judged_run import JudgedRun
     from hearsay.library.judgement import Judgement
     from hearsay.library.run import run
-    from hearsay.mistakes import UserCodeFailed
-    from hearsay.nemesis.proxy.messages import InnerCall, Multiplexed
-    from hearsay.system_under_test.control import Evidence
-    from hearsay.systems.interface.fault import fault
-    from hearsay.systems.interface.maelstrom import MaelstromNetwork
-    from hearsay.systems.interface.node import Node
-    from hearsay.systems.interface.programs import find_program
-    from hearsay.systems.interface.settings import Campaign, Clients, Defaults, Files, Logs
-    from hearsay.systems.interface.steps import STEP_WORKLOADS, Step, in_steps
-    from hearsay.systems.interface.system import (
+    from hearsay.nemesis.effects import Evidence
+    from hearsay.system_under_test.fault import fault
+    from hearsay.system_under_test.maelstrom.client import MaelstromClient, MaelstromError
+    from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+    from hearsay.system_under_test.multiplexed import InnerCall, Multiplexed
+    from hearsay.system_under_test.node import Node
+    from hearsay.system_under_test.programs import find_program
+    from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
+    from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
+    from hearsay.system_under_test.system import (
         Client,
         Command,
         Controlled,
@@ -80,7 +81,6 @@ if TYPE_CHECKING:
         Settling,
         System,
     )
-    from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
     from hearsay.workloads.shapes import Shape
@@ -189,16 +189,16 @@ _MODULES: Final = {
     "library.judgement": "Judgement",
     "library.run": "run",
     "mistakes": "UserCodeFailed",
-    "nemesis.proxy.messages": "InnerCall Multiplexed",
-    "system_under_test.control": "Evidence",
-    "systems.interface.fault": "fault",
-    "systems.interface.node": "Node",
-    "systems.interface.programs": "find_program",
-    "systems.interface.steps": "STEP_WORKLOADS Step in_steps",
-    "systems.interface.system": "Client Command Controlled Reconfigurable Replicated Settling System",
-    "systems.interface.settings": "Campaign Clients Defaults Files Logs",
-    "systems.maelstrom.client": "MaelstromClient MaelstromError",
-    "systems.interface.maelstrom": "MaelstromNetwork",
+    "system_under_test.multiplexed": "InnerCall Multiplexed",
+    "nemesis.effects": "Evidence",
+    "system_under_test.fault": "fault",
+    "system_under_test.node": "Node",
+    "system_under_test.programs": "find_program",
+    "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
+    "system_under_test.system": "Client Command Controlled Reconfigurable Replicated Settling System",
+    "system_under_test.settings": "Campaign Clients Defaults Files Logs",
+    "system_under_test.maelstrom.client": "MaelstromClient MaelstromError",
+    "system_under_test.maelstrom.network": "MaelstromNetwork",
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

@@ -10,6 +10,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.kernel_cache import receipt, use_kernel_cache
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.near_linear.choose import dispatch
@@ -21,9 +23,8 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos, Op, ProcessId
-from hearsay.kernel_cache import receipt, use_kernel_cache
-from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent
+from hearsay.histories.op import Op, ProcessId
+from hearsay.system_under_test.nodes.own import PARENT_HELP, die_with_parent
 
 CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}
@@ -52,7 +53,7 @@ SAMPLES: Final = (*MODELS, *WORKLOADS, "edn")
 def compile_kernels(samples: Iterable[str] = SAMPLES) -> None:
     """Check the named samples with all algorithms that fit, which compiles their kernels."""
     use_kernel_cache()
-    from hearsay import compiler  # noqa: PLC0415  It imports numba, which reads the cache's place.
+    from hearsay.base import compiler  # noqa: PLC0415  It imports numba, which reads the cache's place.
     from hearsay.histories.formats.syntax.edn_kernel import in_json  # noqa: PLC0415
 
     compiler.LINES_MAX = 0

@@ -23,8 +23,8 @@ import random
 from collections.abc import Iterable
 from typing import TypeAlias, cast
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Call
-from hearsay.histories.op import SECOND, Nanos
 from hearsay.workloads.generators.base import (
     Calls,
     Completion,

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 import hearsay
-from hearsay.kernel_cache import use_kernel_cache
+from hearsay.base.kernel_cache import use_kernel_cache
 
 if TYPE_CHECKING:
     from hearsay import JudgedRun, Judgement

@@ -13,6 +13,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     Call,
     Failed,
@@ -25,14 +26,7 @@ from hearsay.histories.call import (
     observes,
 )
 from hearsay.histories.errors import MalformedHistory, NotAValue
-from hearsay.histories.op import (
-    FOREVER,
-    Nanos,
-    Op,
-    ProcessId,
-    first_of_each_function,
-    replace_fields,
-)
+from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
 from hearsay.histories.table import to_frame
 from hearsay.histories.time_units import guess_unit, in_nanoseconds
 from hearsay.histories.values import freeze_call, freeze_outcome, identity

@@ -8,15 +8,11 @@ from typing import Any, Final, NewType
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Outcome, StoredCall, Txn, functions_of
-
-Nanos = NewType("Nanos", int)
-"""Nanoseconds since the start of the run, on one monotonic clock."""
 
 ProcessId = NewType("ProcessId", int)
 """A logical, single-threaded client (Jepsen's process)."""
-
-SECOND: Final = Nanos(1_000_000_000)
 
 FOREVER: Final = Nanos(2**63 - 1)
 

@@ -9,6 +9,7 @@ from typing import Final, assert_never
 
 from msgspec.structs import force_setattr, replace
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Indeterminate, Ok, answers_with
 from hearsay.histories.cluster.event import (
     Completed,
@@ -25,7 +26,7 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import Journal
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NEVER_UNDONE: Final = "still active when the journal ended"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from types import MappingProxyType
 from typing import Final
 
-from hearsay.histories.op import SECOND
+from hearsay.base.names import SECOND
 
 UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns": 1})
 """The nanoseconds in each unit, by the name that users type."""

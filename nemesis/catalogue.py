@@ -7,7 +7,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from hearsay.base.names import MS, SECOND, NodeId
 from hearsay.histories.spelling import not_one_of
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, SkewClock, kind_of
 from hearsay.nemesis.faults.damage import DamageFault, needs_files
@@ -25,8 +27,6 @@ from hearsay.nemesis.kinds import (
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import WORDS, AnyNode, Follower, Leader, Minority, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
-from hearsay.system_under_test.control import Moment
-from hearsay.system_under_test.names import MS, SECOND, NodeId
 
 _ON_REQUEST: Final = "only on request"
 _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.base.names import NodeId
 from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Named, There
-from hearsay.system_under_test.names import NodeId
 
 
 def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:

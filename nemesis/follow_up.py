@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Custom, Fault, HealAll, RemoveNode, Shun, TransferLeadership
 from hearsay.nemesis.kinds import Form, steps_of
@@ -19,7 +20,6 @@ from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
-from hearsay.system_under_test.names import MS, SECOND, Nanos
 
 _NOTABLE: Final = "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
 """The log lines at which faults strike, unless the system names its own."""

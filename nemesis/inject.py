@@ -7,13 +7,13 @@ from collections.abc import Awaitable, Collection, Mapping
 from dataclasses import dataclass
 from typing import TypeVar, assert_never
 
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence, Link, together
 from hearsay.nemesis.fault import Fault, HealAll, Shun, kind_of
 from hearsay.nemesis.faults.base import Hit, LinkFault, NodeFault, Scene
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
-from hearsay.system_under_test.control import Evidence, Link, together
-from hearsay.system_under_test.names import NodeId
 
 _Result = TypeVar("_Result")
 

@@ -11,7 +11,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias, get_args
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.old_names import OLD_FAULTS
 from hearsay.histories.spelling import did_you_mean, not_one_of
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import (
     Bridge,
     BumpClock,
@@ -63,6 +66,7 @@ from hearsay.nemesis.faults.network import (
     RefuseConnections,
     Throttle,
 )
+from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_MIN
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import (
@@ -75,14 +79,9 @@ from hearsay.nemesis.target import (
     Target,
     minority_size,
 )
-from hearsay.old_names import OLD_FAULTS
-from hearsay.system_under_test.conditions import (
-    RPC_FAULT_PHRASES,
-    Distribution,
-    Slow,
-)
-from hearsay.system_under_test.control import Moment
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
+
+ALL: Final = "all"
+"""The value of ``--faults`` that stands for every kind that the system supports."""
 
 SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
 """The nodes of a sample cluster that is large enough for every form."""

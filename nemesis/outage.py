@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import NobodyToHit
 from hearsay.nemesis.faults.base import LinkFault, NodeFault, Scene
 from hearsay.nemesis.target import All, Named, Resolved, minority_size
-from hearsay.system_under_test.names import NodeId
 
 
 @dataclass(frozen=True, slots=True)

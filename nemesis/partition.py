@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import combinations
 from typing import Final
 
+from hearsay.base.names import NodeId
 from hearsay.histories.quantities import by_number, list_names
+from hearsay.nemesis.effects import Link
 from hearsay.nemesis.errors import ImpossibleShape
-from hearsay.system_under_test.control import Link
-from hearsay.system_under_test.names import NodeId
 
 RING_MIN = 4
 _READABLE_MAX: Final = 20

@@ -11,10 +11,11 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Protocol
 
-from hearsay.system_under_test.conditions import Condition
-from hearsay.system_under_test.control import Corruption, Evidence, Holds, Link, Moment, Tearing
-from hearsay.system_under_test.machine import ClockCondition, DiskCondition
-from hearsay.system_under_test.names import NodeId
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Corruption, Evidence, Link, Moment, Tearing
+from hearsay.nemesis.links.conditions import Condition
+from hearsay.nemesis.machine import ClockCondition, DiskCondition
+from hearsay.system_under_test.nodes.holds import Holds
 
 
 class Capability(Enum):

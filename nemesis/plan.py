@@ -9,13 +9,13 @@ from typing import get_args
 
 from msgspec.structs import replace
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.follow_up import followed_up
 from hearsay.nemesis.kinds import Form, steps_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.trigger import Leads, Trigger
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,12 +11,12 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hearsay.base.names import Nanos
+from hearsay.base.old_names import OLD_FAULTS
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.trigger import Trigger
-from hearsay.old_names import OLD_FAULTS
-from hearsay.system_under_test.names import Nanos
 
 SCHEMA_VERSION: Final = 1
 STEPS_MAX: Final = 100_000

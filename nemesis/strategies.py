@@ -11,6 +11,8 @@ from typing import Final, get_args
 
 from hypothesis import strategies as st
 
+from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.nemesis.effects import STEPS
 from hearsay.nemesis.fault import (
     Bridge,
     BumpClock,
@@ -55,21 +57,7 @@ from hearsay.nemesis.faults.network import (
     RefuseConnections,
     Throttle,
 )
-from hearsay.nemesis.partition import RING_MIN
-from hearsay.nemesis.schedule import Schedule, Timed, arrange
-from hearsay.nemesis.target import (
-    All,
-    AnyNode,
-    ChainEnd,
-    Follower,
-    Leader,
-    Minority,
-    Named,
-    Puller,
-    Relay,
-    Target,
-)
-from hearsay.system_under_test.conditions import (
+from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
     Cut,
@@ -84,8 +72,20 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.system_under_test.control import STEPS
-from hearsay.system_under_test.names import MS, Nanos, NodeId
+from hearsay.nemesis.partition import RING_MIN
+from hearsay.nemesis.schedule import Schedule, Timed, arrange
+from hearsay.nemesis.target import (
+    All,
+    AnyNode,
+    ChainEnd,
+    Follower,
+    Leader,
+    Minority,
+    Named,
+    Puller,
+    Relay,
+    Target,
+)
 
 LATENCIES: Final = st.integers(1, 1_000).map(lambda milliseconds: Nanos(milliseconds * MS))
 PROBABILITIES: Final = st.sampled_from((0.0, 0.1, 0.5, 1.0))

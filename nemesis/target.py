@@ -9,9 +9,10 @@ from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
 
+from hearsay.base.errors import WrongField
+from hearsay.base.names import NodeId
 from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.errors import NobodyToHit, UnknownNode
-from hearsay.system_under_test.names import NodeId, WrongField
 
 
 class Named(Struct, frozen=True, tag_field="role", tag="named"):

@@ -13,9 +13,10 @@ from typing import Any, Final, get_args
 import msgspec
 from msgspec.structs import replace
 
-from hearsay.durations import nanoseconds_in
+from hearsay.base.durations import nanoseconds_in
+from hearsay.base.errors import WrongField
+from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.histories.misfit import Field, misfit_of
-from hearsay.histories.op import SECOND
 from hearsay.histories.spelling import choose_from
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
@@ -31,12 +32,11 @@ from hearsay.nemesis.kinds import (
     variants_of,
     why_unknown,
 )
+from hearsay.nemesis.links.conditions import Condition
 from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
 from hearsay.nemesis.target import WORDS, parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.nemesis.trigger import Trigger
-from hearsay.system_under_test.conditions import Condition
-from hearsay.system_under_test.names import Nanos, NodeId, WrongField
 
 _LONGEST: Final = f"{TIME_MAX_NS // SECOND // 3600} hours"
 _TOP: Final = ("fault", "heal_at")

@@ -8,8 +8,9 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.nemesis.globs import anywhere, matches, require_glob
-from hearsay.system_under_test.names import Nanos, NodeId, WrongField
+from hearsay.base.errors import WrongField
+from hearsay.base.globs import anywhere, matches, require_glob
+from hearsay.base.names import Nanos, NodeId
 
 LINE_MAX: Final = 200
 """The journal quotes at most this many characters of the log line that fired a fault."""

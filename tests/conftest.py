@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from hearsay.garbage_collection import collect_seldom
-from hearsay.kernel_cache import use_kernel_cache
+from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 
 def op_of(index: int, process: int, call: Call, outcome: Outcome, during: tuple[int, int]) -> Op:

@@ -9,8 +9,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from hearsay.system_under_test.processes.linux import pidfd_open
-from hearsay.wall_clock import deadline_after
+from hearsay.base.wall_clock import deadline_after
+from hearsay.system_under_test.nodes.linux import pidfd_open
 
 ROOT = Path(__file__).parents[1]
 TIMEOUT_S = 120

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from hearsay import Node
-from hearsay.systems.file import load_system
+from hearsay.driver.system_file import load_system
 from tests.processes import ROOT
 
 EXAMPLE = ROOT / "examples" / "compose"

@@ -24,6 +24,7 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos
 from hearsay.checker.models.locks import FencedMutex
 from hearsay.histories.call import (
     Acquire,
@@ -33,7 +34,7 @@ from hearsay.histories.call import (
     Release,
 )
 from hearsay.histories.formats.codecs.counters import Locks
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
     Completion,
     Context,

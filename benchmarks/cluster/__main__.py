@@ -30,7 +30,7 @@ from benchmarks.cluster.hearsay import HearsayCluster
 from benchmarks.cluster.pysyncobj import PySyncObjCluster
 from benchmarks.measure import Limit, Round, System, cpu_ns, fdatasync_ns, percentile
 from benchmarks.stages import stage_percentiles
-from hearsay.wall_clock import utc_now
+from hearsay.base.wall_clock import utc_now
 
 OUTSTANDING: Final = (1, 16, 64)
 _WARM_UP: Final = Limit(writes_max=200, seconds_max=2.0)

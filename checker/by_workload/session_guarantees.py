@@ -10,6 +10,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
@@ -17,7 +18,7 @@ from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concl
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
-from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import format_count
 from hearsay.histories.values import identity
 

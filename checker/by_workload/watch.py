@@ -19,13 +19,14 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Final, TypeAlias
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import Nanos, Op, precedes
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import identity
 
 _SOURCE: Final = "etcd API guarantees, watch"

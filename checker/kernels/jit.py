@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, ParamSpec, TypeVar
 
-from hearsay.compiler import inner_kernel, kernel
+from hearsay.base.compiler import inner_kernel, kernel
 
 _Args = ParamSpec("_Args")
 _Answer = TypeVar("_Answer")

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
+from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
 from hearsay.checker.errors import CheckerError
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
@@ -48,7 +49,6 @@ from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.quantities import format_count
-from hearsay.mistakes import UserCodeFailed
 
 _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"

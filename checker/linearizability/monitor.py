@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model, State, object_of
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
@@ -16,7 +17,7 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
 from hearsay.histories.notation import clock_for, describe_key, describe_op
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 _Event: TypeAlias = tuple[Nanos, bool, int]
 """A triple (time, is a completion, op's index); at equal times, invocations (False) sort first."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
 from hearsay.checker.base import Choice, Inconsistent, Model, compare_answer
 from hearsay.checker.errors import CheckerError, ForeignCall
 from hearsay.checker.models.stand_in import StandIn
@@ -15,7 +16,6 @@ from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_call
 from hearsay.histories.values import freeze
-from hearsay.mistakes import UserCodeFailed, blaming, mistake_in
 
 _KNOWN_MAX: Final = 200_000
 _REPEATED_MAX: Final = 200

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from hearsay.base.mistakes import Answer, UserCodeFailed, watched
 from hearsay.checker.base import Model
 from hearsay.checker.models.guarded import Guarded, OrderMatters
 from hearsay.checker.models.queues import UnorderedQueue
@@ -19,7 +20,6 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import UNTOLD, CompareAndSet, Ok, fields_of, function_of
 from hearsay.histories.history import History
 from hearsay.histories.user_calls import restore_calls
-from hearsay.mistakes import Answer, UserCodeFailed, watched
 
 STEP_MAX_S: Final = 10.0
 """A user's model hangs if one call of it takes this many seconds."""

@@ -12,8 +12,9 @@ from dataclasses import dataclass, replace
 from itertools import groupby, pairwise
 from typing import Final
 
+from hearsay.base.names import SECOND
 from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
-from hearsay.histories.op import FOREVER, SECOND
+from hearsay.histories.op import FOREVER
 
 BRIEFLY_NS: Final = 2 * SECOND // 10
 HOLD_NS: Final = 4 * SECOND // 10

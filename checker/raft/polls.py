@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from itertools import product
 from typing import Final
 
+from hearsay.base.names import SECOND
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polled_life import lives_of
 from hearsay.checker.raft.polled_logs import holes_in, record_logs
@@ -14,7 +15,7 @@ from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.poll import LEADER, LogEntry, NodePoll, Status, between
-from hearsay.histories.op import FOREVER, SECOND
+from hearsay.histories.op import FOREVER
 
 RESTING_MAX_NS: Final = 10 * SECOND
 """Nodes are polled for at most this long after a run, while there are ``Doubts``."""

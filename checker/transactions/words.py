@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, RW, WR, WW, WW_INFERRED
 from hearsay.histories.notation import clock_for_times, describe_key, describe_value
-from hearsay.histories.op import Nanos
 from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 

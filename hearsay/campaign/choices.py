@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.drawing import (
     AT_EVENTS,
     AT_ONCE,
@@ -29,22 +30,21 @@ from hearsay.campaign.drawing import (
 from hearsay.campaign.task import Task
 from hearsay.checker.figures import AVAILABILITY
 from hearsay.driver.planning import node_names, plan_faults
-from hearsay.errors import BadInput
+from hearsay.driver.system_file import prepare, with_defaults
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import FlappingPrimary, TearLog
 from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.kinds import faults_of, names_in, words_for
+from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options, settings_in, workload_of
-from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.systems.abilities import catalogue_of
-from hearsay.systems.definition import variants_of, with_settings
-from hearsay.systems.file import prepare, with_defaults
-from hearsay.systems.interface.steps import STEP_WORKLOADS
-from hearsay.systems.interface.system import System, knows_leader, overrides
-from hearsay.user_workloads import stock_name, workloads_of
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.user_workloads import stock_name, workloads_of
+from hearsay.system_under_test.definition import variants_of, with_settings
+from hearsay.system_under_test.steps import STEP_WORKLOADS
+from hearsay.system_under_test.system import System, knows_leader, overrides
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import options_of
 

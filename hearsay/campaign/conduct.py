@@ -17,6 +17,8 @@ from typing import Final, Protocol, Self
 
 import msgspec
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
 from hearsay.campaign.groups import Group, group_findings, to_run_again, to_shrink
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch
 from hearsay.campaign.records import (
@@ -35,12 +37,10 @@ from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, known_of, tasks_o
 from hearsay.campaign.subject import subject_of
 from hearsay.campaign.summary import Ending, is_finished
 from hearsay.campaign.task import Task, required_of
-from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import commit
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique
-from hearsay.wall_clock import RunClock, fresh_seed, utc_now
 
 KEPT_BACK: Final = 1 / 3
 """At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""

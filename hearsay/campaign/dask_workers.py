@@ -14,11 +14,11 @@ from typing import Any, Final, Self
 from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
+from hearsay.base.errors import EnvironmentFailure
 from hearsay.campaign.dask_job import perform_apart
 from hearsay.campaign.jobs import Item, WorkerSettings
 from hearsay.campaign.records import Record
 from hearsay.campaign.work import failure_record
-from hearsay.errors import EnvironmentFailure
 
 CONNECT_SECONDS: Final = 20
 _PATIENCE_S: Final = 0.25

@@ -17,9 +17,9 @@ from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
+from hearsay.base.names import MS
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.plan import Pace
-from hearsay.system_under_test.names import MS
 
 Value: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""

@@ -6,12 +6,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from hearsay.base.operating_system import cores, idle_seconds
+from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.campaign.jobs import Item, WorkerSettings
 from hearsay.campaign.records import Record
 from hearsay.campaign.work import failure_record, perform
-from hearsay.operating_system import cores, idle_seconds
-from hearsay.wall_clock import monotonic_seconds
-from hearsay.workers import Pool
+from hearsay.runs.workers import Pool
 
 _WATCHED_S: Final = 3.0
 _IDLE_MIN: Final = 0.35

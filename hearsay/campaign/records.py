@@ -21,14 +21,14 @@ from typing import Final, Self, TypeAlias, assert_never
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import read_json, replace_file, writing
 from hearsay.campaign.drawing import Choices
 from hearsay.campaign.known import KnownFailure
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.subject import Subject
 from hearsay.campaign.task import Task
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.exit_codes import ExitCode
-from hearsay.files import read_json, replace_file, writing
 
 SCHEMA_VERSION: Final = 1
 

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from hearsay.base.errors import BadInput
+from hearsay.base.files import writing
 from hearsay.campaign.groups import Group
 from hearsay.campaign.records import CampaignDirectory
-from hearsay.errors import BadInput
-from hearsay.files import writing
 from hearsay.library.shrink import portable_test
 from hearsay.runs.store import RunDirectory
 from hearsay.shrinking.search import TrialCounts

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.verdict import Verdict
-from hearsay.errors import BadInput
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 
 if TYPE_CHECKING:
     from hearsay.campaign.jobs import Shrink, WorkerSettings

@@ -14,24 +14,24 @@ from typing import Any, Final, Literal, get_origin
 from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
+from hearsay.base.seeds import derive
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.drawing import Choices, draw, typed_options
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure, read_known
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
-from hearsay.errors import BadInput
+from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.misfit import Field
-from hearsay.limits import LIMITS, not_a_bug, seeds_of
+from hearsay.runs.limits import LIMITS, not_a_bug, seeds_of
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.resolve import read_options
+from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
-from hearsay.seeds import derive
-from hearsay.system_table import BUILT_IN, bugs_of
-from hearsay.systems.definition import with_settings
-from hearsay.systems.file import load_system, with_defaults
-from hearsay.systems.interface.fault import fault_methods
-from hearsay.user_workloads import workloads_of
+from hearsay.runs.user_workloads import workloads_of
+from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.fault import fault_methods
 
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"

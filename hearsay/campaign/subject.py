@@ -11,12 +11,12 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.mistakes import Raised, in_time
+from hearsay.base.mistakes import Raised, in_time
+from hearsay.driver.system_file import load_system
 from hearsay.report.wording import shorten
 from hearsay.runs.resolve import settings_in
-from hearsay.system_table import BUILT_IN
-from hearsay.systems.definition import with_settings
-from hearsay.systems.file import load_system
+from hearsay.runs.system_table import BUILT_IN
+from hearsay.system_under_test.definition import with_settings
 
 _ANSWER_MAX_S: Final = 20.0
 _VERSION_CHARACTERS_MAX: Final = 120

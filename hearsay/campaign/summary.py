@@ -11,6 +11,9 @@ from typing import Final
 
 from msgspec import Struct, structs
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.files import read_json
 from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.groups import Group
 from hearsay.campaign.known import entries_for
@@ -25,9 +28,6 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.task import Task, required_of
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode, worst
-from hearsay.files import read_json
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 

@@ -9,8 +9,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from hearsay.driver.planning import live_options
+from hearsay.driver.system_file import command_for
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
-from hearsay.systems.file import command_for
 
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the

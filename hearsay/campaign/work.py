@@ -15,6 +15,9 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
+from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import RunClock
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
 from hearsay.campaign.known import KnownFailure, without
 from hearsay.campaign.records import (
@@ -31,8 +34,6 @@ from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, s
 from hearsay.campaign.task import Task
 from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Inconclusive, Invalid, by_time, combine
-from hearsay.errors import BadInput, EnvironmentFailure, HearsayError
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.quantities import format_count
@@ -42,10 +43,9 @@ from hearsay.library.shrink import shrink_live
 from hearsay.report.text import explanation_lines
 from hearsay.report.wording import shorten
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomalies, sentence
 from hearsay.shrinking.reproduction import describe_size
-from hearsay.system_table import BUILT_IN
-from hearsay.wall_clock import RunClock
 
 CANARY_RUNS_MAX: Final = 50
 EVIDENCE_LINES_MAX: Final = 24

@@ -7,11 +7,11 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.old_names import OLD_COMMANDS
 from hearsay.cli.help import help_of, usage_of
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.spelling import did_you_mean
-from hearsay.limits import check_number
-from hearsay.old_names import OLD_COMMANDS
+from hearsay.runs.limits import check_number
 
 
 def use_our_commands(part: typer.Typer) -> None:
@@ -49,7 +49,7 @@ class _Helpful:
 
 
 class CheckedCommand(_Helpful, TyperCommand):
-    """A command that refuses numbers outside the limits of ``hearsay.limits``."""
+    """A command that refuses numbers outside the limits of ``hearsay.runs.limits``."""
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command; raise ``BadInput`` if a numeric option is out of range."""

@@ -13,7 +13,7 @@ from typing import Final
 
 import typer
 
-from hearsay.system_table import BUILT_IN, SYSTEMS, bugs_of
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
 
 Completions = list[str] | list[tuple[str, str]]
 
@@ -88,7 +88,7 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "faults": complete_faults,
     "bug": complete_bug,
     "system": complete_system,
-    "network": one_of("systems.definition:NETWORKS"),
+    "network": one_of("system_under_test.definition:NETWORKS"),
     "reads": one_of("runs.resolve:READS"),
     "consistency-model": one_of("judging.check_spec:CONSISTENCY_MODELS"),
 }

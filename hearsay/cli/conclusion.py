@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from rich.console import Console
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import screen_width
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.report.text import (

@@ -6,8 +6,8 @@ import errno
 import tempfile
 import traceback
 
-from hearsay.errors import HearsayError
-from hearsay.exit_codes import ExitCode
+from hearsay.base.errors import HearsayError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError, UnwritableHistory
 
 

@@ -15,15 +15,15 @@ from typing import Annotated, Final, NoReturn
 
 import typer
 
+from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.kernel_cache import before_compiling, use_kernel_cache
 from hearsay.cli.command import CommandGroup, use_our_commands
 from hearsay.cli.init_ci import commands as beginning
 from hearsay.cli.inspecting import commands as looking
 from hearsay.cli.maelstrom_flags import translate
 from hearsay.cli.running import commands as running
 from hearsay.cli.streams import discard, outlive_readers
-from hearsay.garbage_collection import collect_seldom
-from hearsay.kernel_cache import before_compiling, use_kernel_cache
-from hearsay.system_table import SYSTEMS
+from hearsay.runs.system_table import SYSTEMS
 
 USAGE: Final = 2
 INTERRUPTED: Final = 130
@@ -125,7 +125,7 @@ def _end(code: int) -> NoReturn:
         sys.stdout.flush()
     except OSError as error:
         # The verdict could not be printed, so the exit code must not be one.
-        from hearsay.exit_codes import ExitCode
+        from hearsay.base.exit_codes import ExitCode
 
         if code != ExitCode.ENVIRONMENT:
             _tell(f"hearsay: cannot write to standard output: {error.strerror}")

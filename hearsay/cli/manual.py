@@ -10,10 +10,10 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.markdown import Page
 from hearsay.cli.terminal import Terminal, print_columns, print_text
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.spelling import did_you_mean
 
 _PACKAGE: Final = Path(__file__).parents[1]

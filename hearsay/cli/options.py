@@ -21,7 +21,7 @@ from hearsay.cli.help import (
     SELECTING,
     TRANSACTIONS,
 )
-from hearsay.limits import read_duration
+from hearsay.runs.limits import read_duration
 from hearsay.runs.options import CHECKING, DURATION, OPTIONS, RunOption
 
 EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from rich.console import Console
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.verdict import Valid, Verdict
-from hearsay.exit_codes import ExitCode
 from hearsay.report.text import COLOURS
+from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.verdict_file import word
-from hearsay.system_table import BUILT_IN, bugs_of
 
 
 def list_bugs(console: Console) -> ExitCode:

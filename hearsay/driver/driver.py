@@ -50,6 +50,8 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import Nanos, NodeId
 from hearsay.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -82,10 +84,8 @@ from hearsay.histories.cluster.event import (
     Settled,
     Wait,
 )
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
-from hearsay.mistakes import UserCodeFailed
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.trigger import Occurrence
-from hearsay.system_under_test.names import NodeId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,

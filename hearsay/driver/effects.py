@@ -10,9 +10,10 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 
 
 class WriteEvent(Struct, frozen=True):

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.base.names import Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.nemesis.trigger import ChangesFile, Occurrence, Trigger
 
 

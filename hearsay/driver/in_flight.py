@@ -7,8 +7,9 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 
 
 class CallInFlight(Struct, frozen=True):

@@ -7,17 +7,17 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import Final, TypeAlias, assert_never
 
+from hearsay.base.names import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.histories.op import Nanos
+from hearsay.nemesis.effects import CLIENTS
 from hearsay.nemesis.errors import NemesisError, NobodyToHit
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.control import CLIENTS
-from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
+from hearsay.system_under_test.nodes.errors import LiveError, OutOfControl
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.op import Nanos
+from hearsay.base.names import Nanos
 
 PATIENCE: Final = Nanos(20_000_000_000)
 """The default for the limits ``recovery_max``, ``final_max`` and ``settle_max`` of a run."""

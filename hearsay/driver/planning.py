@@ -10,31 +10,30 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.seeds import derive
 from hearsay.checker.figures import AVAILABILITY
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import PATIENCE, DriverOptions
+from hearsay.driver.system_file import load_catalogue
 from hearsay.driver.user_generator import generator_of
-from hearsay.errors import BadInput
 from hearsay.histories.call import Call
-from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.kinds import ALL
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
-from hearsay.runs.options import ALL, GivenOptions, RunOptions
+from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
 from hearsay.runs.schedule_file import load_schedule
 from hearsay.runs.store import RunDirectory
-from hearsay.seeds import derive
-from hearsay.system_under_test import names
-from hearsay.system_under_test.names import MS, SECOND
-from hearsay.systems.file import load_catalogue
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import Calls, Generator, Phases, Repeat, Stagger, once
@@ -77,7 +76,7 @@ def plan_faults(
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
-    until = names.Nanos(int(options.time_s * 1e9))
+    until = Nanos(int(options.time_s * 1e9))
     try:
         return plan(
             derive(options.seed, "nemesis"),
@@ -142,9 +141,9 @@ def live_options(seed: int, given: GivenOptions) -> RunOptions:
     return options
 
 
-def node_names(options: RunOptions) -> tuple[names.NodeId, ...]:
+def node_names(options: RunOptions) -> tuple[NodeId, ...]:
     """Return the names of all nodes: n0, n1 and so on."""
-    return tuple(names.NodeId(f"n{number}") for number in range(options.nodes))
+    return tuple(NodeId(f"n{number}") for number in range(options.nodes))
 
 
 def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:

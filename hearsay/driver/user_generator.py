@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
+from hearsay.base.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.values import freeze_call
-from hearsay.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.generators.base import (

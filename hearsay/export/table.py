@@ -7,7 +7,7 @@ import json
 from pathlib import Path
 from typing import Any, TextIO
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from hearsay.histories.history import History
 from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import describe_call, describe_outcome

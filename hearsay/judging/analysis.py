@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.figures import Figure
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, without_calls
 from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent

@@ -7,12 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.base import Checker
 from hearsay.checker.consistency_models import UNTESTED, model_named
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.errors import BadInput
 from hearsay.judging.check_spec import (
     CONDITIONS,
     CONSISTENCY_MODELS,

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
+from hearsay.base.errors import BadInput
+from hearsay.base.loading import load, names_code
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
 from hearsay.checker.figures import FigureLimit
@@ -27,7 +29,6 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS as KINDS
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
-from hearsay.errors import BadInput
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import Opened
@@ -37,7 +38,6 @@ from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
 from hearsay.histories.spelling import not_one_of
 from hearsay.histories.values import freeze
-from hearsay.loading import load, names_code
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PeerTest, meant_by
 
@@ -325,7 +325,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
-        from hearsay.user_workloads import load_workload  # noqa: PLC0415  Slower still.
+        from hearsay.runs.user_workloads import load_workload  # noqa: PLC0415  Slower still.
 
         chosen = load_workload(name)
         peer = PeerTest(chosen.name)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from hearsay.base.mistakes import blaming, mistake_in, watched
 from hearsay.checker.figures import (
     ALL_MSGS_PER_OP,
     AVAILABILITY,
@@ -21,7 +22,6 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.history import History
 from hearsay.histories.user_calls import restore_calls
-from hearsay.mistakes import blaming, mistake_in, watched
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload

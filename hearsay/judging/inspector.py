@@ -9,9 +9,11 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
 
+from hearsay.base.errors import BadInput
+from hearsay.base.loading import load
+from hearsay.base.mistakes import blaming, mistake_in, watched
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Verdict
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -20,12 +22,10 @@ from hearsay.histories.pairing import history_of
 from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
 from hearsay.judging.messages import NO_MESSAGES, Messages, recorded
 from hearsay.judging.traces import traces_of_run
-from hearsay.loading import load
-from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.system_table import SYSTEMS
+from hearsay.runs.system_table import SYSTEMS
 
 Answer = TypeVar("Answer")
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import ForeignCall
@@ -16,7 +17,6 @@ from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.moments import in_time
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History

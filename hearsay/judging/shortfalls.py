@@ -9,11 +9,12 @@ from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from hearsay.base.names import SECOND
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import MAIN_PHASE, Event, Note, without_calls
 from hearsay.histories.cluster.poll import UNANSWERED
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import SECOND, Op
+from hearsay.histories.op import Op
 from hearsay.histories.pairing import UNFINISHED
 from hearsay.histories.quantities import format_count, list_names
 from hearsay.runs.options import RunOptions

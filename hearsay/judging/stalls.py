@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
+from hearsay.base.names import Nanos
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict
 from hearsay.histories.cluster.event import Event, Note
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, replace_fields
+from hearsay.histories.op import FOREVER, replace_fields
 
 
 def despite_stalls(

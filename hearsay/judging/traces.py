@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.names import SECOND
 from hearsay.checker.base import Deadline
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial import record_steps
@@ -18,7 +19,6 @@ from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, event_of
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
-from hearsay.histories.op import SECOND
 from hearsay.histories.quantities import by_number, join_names
 from hearsay.runs.record import RunRecord
 from hearsay.runs.seal import broken_seals

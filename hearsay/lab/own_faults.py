@@ -8,8 +8,8 @@ from typing import Final
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.fault import Isolate, OneWay
 from hearsay.nemesis.kinds import FaultKind, always
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader
-from hearsay.system_under_test.conditions import RpcFault, RpcFaultKind
 
 _GOSSIP: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
 _PULLS: Final = RpcFault(

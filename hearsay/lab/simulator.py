@@ -8,6 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.wall_clock import deadline_after, spent_after
 from hearsay.campaign.jobs import Shrink, WorkerSettings
 from hearsay.campaign.simulator import Simulator, SmallRun
 from hearsay.campaign.task import Task
@@ -28,7 +29,6 @@ from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.library.judged_run import JudgedRun
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.wall_clock import deadline_after, spent_after
 
 SIMILAR_RUNS_MAX: Final = 10
 """To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""

@@ -15,6 +15,10 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from msgspec import UNSET, Raw
 
+from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.files import replace_file
+from hearsay.base.kernel_cache import use_kernel_cache
+from hearsay.base.loading import name_of, naming
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
@@ -28,8 +32,6 @@ from hearsay.checker.verdict import (
     combine,
     leaving_out,
 )
-from hearsay.errors import BadInput, ReportError
-from hearsay.files import replace_file
 from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.cluster.messages import MESSAGES_FILE, read_counts
@@ -53,11 +55,9 @@ from hearsay.judging.check_spec import (
 from hearsay.judging.figures import figures_of, judge_limits
 from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge_all
-from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.limits import check_number, read_duration
-from hearsay.loading import name_of, naming
+from hearsay.runs.limits import check_number, read_duration
 from hearsay.runs.pipes import is_pipe, name_of_file, rereadable
 from hearsay.runs.target import history_file
 

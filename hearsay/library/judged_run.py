@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
+from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.checker.base import Budget
 from hearsay.checker.figures import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
-from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
@@ -22,6 +22,7 @@ from hearsay.report.text import reason_lines
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.verdict_file import of_verdict
 from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:

@@ -9,17 +9,17 @@ from os import PathLike
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import ReportError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import replace_file, writing
 from hearsay.checker.figures import Figure
 from hearsay.checker.signatures import signatures
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
-from hearsay.errors import ReportError
-from hearsay.exit_codes import ExitCode, of_verdict
-from hearsay.files import replace_file, writing
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.report.text import figure_lines, verdict_lines
-from hearsay.runs.verdict_file import encode_verdicts, sentence, word
+from hearsay.runs.verdict_file import encode_verdicts, of_verdict, sentence, word
 
 EMBEDDED_OPS_MAX: Final = 20_000
 """A notebook shows the report of a history of at most this many operations, and stores it."""

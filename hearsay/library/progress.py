@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget, Deadline
-from hearsay.wall_clock import deadline_after
 
 CHECK_SECONDS: Final = 300.0
 EVIDENCE_SECONDS: Final = 10.0

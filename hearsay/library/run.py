@@ -17,32 +17,32 @@ from typing import Any, Final, TypeVar
 
 from msgspec import structs
 
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.kernel_cache import use_kernel_cache
+from hearsay.base.loading import name_of, naming
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import Nanos
+from hearsay.base.wall_clock import RunClock, fresh_seed
 from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.driver.driver import Phase
 from hearsay.driver.planning import live_options, plan_faults
-from hearsay.exit_codes import ExitCode, worst
+from hearsay.driver.system_file import command_for, prepare, with_defaults
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
-from hearsay.kernel_cache import use_kernel_cache
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.limits import check_number
 from hearsay.live.compiling import compiling, samples_for
 from hearsay.live.executor import Watcher
 from hearsay.live.on_hosts import run_isolated
 from hearsay.live.run import run_live
 from hearsay.live.run_loop import run_in_loop
-from hearsay.loading import name_of, naming
-from hearsay.mistakes import UserCodeFailed
 from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.limits import check_number
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.systems.file import command_for, prepare, with_defaults
-from hearsay.systems.interface.system import System
-from hearsay.wall_clock import RunClock, fresh_seed
+from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.options import Setting, options_of

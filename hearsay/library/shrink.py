@@ -16,11 +16,14 @@ from typing import Final, Self
 
 from msgspec import structs
 
-from hearsay import mounts
+from hearsay.base import mounts
+from hearsay.base.errors import EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import replace_file, writing
+from hearsay.base.operating_system import cores
+from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.driver.planning import fitting_schedule, node_names
-from hearsay.errors import EnvironmentFailure, HearsayError
-from hearsay.exit_codes import ExitCode
-from hearsay.files import replace_file, writing
+from hearsay.driver.system_file import prepare
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal import read_journal
 from hearsay.library.judged_run import JudgedRun, judge_run
@@ -29,18 +32,15 @@ from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.kinds import words_for
-from hearsay.operating_system import cores
+from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.workers import Pool
 from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.shrinking.failure import stored_verdicts, symptom_of, wanted_anomalies
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import MEASUREMENTS, LiveSearch, LiveTrial, TrialCounts
-from hearsay.systems.abilities import catalogue_of
-from hearsay.systems.file import prepare
-from hearsay.systems.interface.system import System, overrides
-from hearsay.wall_clock import monotonic_seconds
-from hearsay.workers import Pool
+from hearsay.system_under_test.system import System, overrides
 
 SECONDS: Final = 1500.0
 """The default budget, in seconds on the clock."""

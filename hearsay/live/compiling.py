@@ -10,12 +10,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.kernel_cache import receipt
 from hearsay.checker.base import Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.kernel_cache import receipt
 
 SECONDS_MIN: Final = 10.0
 """A shorter run would end before the compiler has finished much."""

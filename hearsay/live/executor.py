@@ -10,6 +10,9 @@ from typing import Any, Final, Protocol, TypeAlias, assert_never
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import EnvironmentFailure
+from hearsay.base.names import Nanos, NodeId
+from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -27,19 +30,16 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_steps import NemesisSteps
-from hearsay.errors import EnvironmentFailure
 from hearsay.histories.call import Call, Ok, Outcome, Txn
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
+from hearsay.nemesis.supervisor.supervisor import AFTERMATH_NS
 from hearsay.nemesis.trigger import Occurrence
-from hearsay.system_under_test.names import NodeId
-from hearsay.systems.client import OperationClient
-from hearsay.systems.supervisor.supervisor import AFTERMATH_NS
-from hearsay.wall_clock import RunClock, loop_deadline, monotonic_ns
+from hearsay.system_under_test.user_code.client import OperationClient
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.base.background import in_background
+from hearsay.base.names import Nanos
+from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, Up
-from hearsay.histories.op import Nanos
 from hearsay.live.system import LiveSystem
-from hearsay.system_under_test.processes.background import in_background
-from hearsay.wall_clock import pause
 
 LOOK_INTERVAL_S: Final = 0.005
 """The resolution of the stamps.  A look costs the same however much the nodes have logged."""

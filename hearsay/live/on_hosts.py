@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from hearsay.base.names import Nanos
 from hearsay.driver.driver import Phase
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event
-from hearsay.histories.op import Nanos
 from hearsay.live.executor import Watcher
 from hearsay.live.run_loop import run_in_loop
-from hearsay.system_under_test.processes import linux
-from hearsay.systems.hosts.isolation import Tell, isolated
+from hearsay.system_under_test.hosts.isolation import Tell, isolated
+from hearsay.system_under_test.nodes import linux
 
 Answer = TypeVar("Answer")
 

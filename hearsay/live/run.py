@@ -12,19 +12,22 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.loop_errors import LoopErrors
+from hearsay.base.mistakes import blaming, mistake_in, watched
+from hearsay.base.names import Nanos
+from hearsay.base.seeds import derive
+from hearsay.base.wall_clock import RunClock
 from hearsay.driver.planning import driver_of, left_out
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.exit_codes import ExitCode
+from hearsay.driver.system_file import on_network
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.journal import JournalWriter, append_poll
-from hearsay.histories.op import Nanos
 from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.observer import Observer
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.live.system import LiveSystem
-from hearsay.loop_errors import LoopErrors
-from hearsay.mistakes import blaming, mistake_in, watched
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
@@ -32,12 +35,9 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.seal import seal
 from hearsay.runs.store import RunDirectory
-from hearsay.seeds import derive
-from hearsay.system_under_test.processes.errors import LiveError, SideEffect
-from hearsay.systems.file import on_network
-from hearsay.systems.guarded import QUESTION_MAX_S
-from hearsay.systems.interface.system import System, overrides
-from hearsay.wall_clock import RunClock
+from hearsay.system_under_test.nodes.errors import LiveError, SideEffect
+from hearsay.system_under_test.system import System, overrides
+from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 

@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
-from hearsay.systems.hosts.host import HostLoop
-from hearsay.wall_clock import monotonic_ns
+from hearsay.base.wall_clock import monotonic_ns
+from hearsay.system_under_test.hosts.host import HostLoop
 
 Answer = TypeVar("Answer")
 

@@ -6,6 +6,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
+from hearsay.base.errors import BadInput
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
@@ -13,11 +16,8 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.shortcuts import watching
 from hearsay.checker.verdict import Anomaly
 from hearsay.driver.driver import Phase
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Completed, Event, Invoked
-from hearsay.histories.op import Nanos
 from hearsay.live.executor import Watcher
-from hearsay.mistakes import UserCodeFailed
 
 STATES_MAX = 20_000
 """The linearizability check may try at most this many states for each new answer.

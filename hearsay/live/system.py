@@ -12,37 +12,37 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
-from hearsay.errors import BadInput
+from hearsay.base.background import all_of, in_background
+from hearsay.base.errors import BadInput
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.histories.op import ProcessId
-from hearsay.mistakes import UserCodeFailed
+from hearsay.live.events import EventWatch
+from hearsay.nemesis.clocks.clocks import Clocks
+from hearsay.nemesis.disks.disks import Disks
+from hearsay.nemesis.effects import CLIENTS
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.links.links import Links
+from hearsay.nemesis.links.maelstrom.stations import Stations
+from hearsay.nemesis.links.network import Network, NodeViews, Proxies
+from hearsay.nemesis.links.switch.hosts import Hosts
+from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.parts import Parts
-from hearsay.system_under_test.control import CLIENTS
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.background import all_of, in_background
-from hearsay.system_under_test.processes.errors import ProcessFailed, SideEffect
-from hearsay.systems.client import Connections, OperationClient, RoutedClient
-from hearsay.systems.client_processes import ClientProcesses
-from hearsay.systems.definition import nodes_by_role
-from hearsay.systems.events import EventWatch
-from hearsay.systems.faults.clocks import Clocks
-from hearsay.systems.faults.disks import Disks
-from hearsay.systems.faults.operator import Operator
-from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.hosts.host import HARNESS
-from hearsay.systems.hosts.network import Hosts
-from hearsay.systems.interface.maelstrom import MaelstromNetwork
-from hearsay.systems.interface.node import OUTPUT
-from hearsay.systems.interface.system import Settling, System, knows_leader, overrides
-from hearsay.systems.links import Links
-from hearsay.systems.logs import LogFollower, LogWatch
-from hearsay.systems.maelstrom.stations import Stations
-from hearsay.systems.network import Network, NodeViews, Proxies
-from hearsay.systems.nodes import POLL_INTERVAL_S, Nodes
-from hearsay.systems.polling import Polling
-from hearsay.systems.supervisor.supervisor import Supervisors
-from hearsay.systems.user_code import logging_to
-from hearsay.wall_clock import RunClock, loop_deadline, pause
+from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.system_under_test.definition import nodes_by_role
+from hearsay.system_under_test.hosts.host import HARNESS
+from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+from hearsay.system_under_test.node import OUTPUT
+from hearsay.system_under_test.nodes.errors import ProcessFailed, SideEffect
+from hearsay.system_under_test.nodes.logs import LogFollower, LogWatch
+from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
+from hearsay.system_under_test.nodes.polling import Polling
+from hearsay.system_under_test.system import Settling, System, knows_leader, overrides
+from hearsay.system_under_test.user_code.client import Connections, OperationClient, RoutedClient
+from hearsay.system_under_test.user_code.client_processes import ClientProcesses
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.user_code.threads import logging_to
 from hearsay.workloads.client_options import Contact
 
 LOOK_INTERVAL_S: Final = 0.25

@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from hearsay.base.errors import ReportError
+from hearsay.base.files import replace_file, writing
+from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.verdict import Invalid
-from hearsay.errors import ReportError
-from hearsay.files import replace_file, writing
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
 from hearsay.judging.inspector import ask
 from hearsay.judging.messages import Messages
-from hearsay.mistakes import UserCodeFailed
 from hearsay.report.data import CheckResult, ReportData, span_of
 from hearsay.report.life import life_of
 from hearsay.report.node_logs import NodeLogs

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -24,7 +25,6 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.cluster.trace_words import describe_event
 from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
-from hearsay.histories.op import Nanos
 from hearsay.judging.inspector import read_traces
 from hearsay.report.node_logs import NodeLogs
 from hearsay.runs.store import RunDirectory

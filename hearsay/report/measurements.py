@@ -8,11 +8,10 @@ from typing import Final, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.stats import Counts, Latency, Stats
 from hearsay.histories.columns import OUTCOMES, Columns, Int64s
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.op import Nanos
-from hearsay.system_under_test.names import SECOND
 
 Bools: TypeAlias = NDArray[np.bool_]
 

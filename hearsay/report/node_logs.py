@@ -14,8 +14,9 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.cluster.observation import LogSize, Observation
-from hearsay.histories.op import FOREVER, SECOND, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.report.wording import visible
 
 LINE_BYTES_MAX: Final = 4_000

@@ -11,10 +11,10 @@ from typing import Final, assert_never
 
 from jinja2 import Environment
 
+from hearsay.base.errors import ReportError
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
-from hearsay.errors import ReportError
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
 from hearsay.histories.quantities import format_count, seconds

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias, TypeVar
 
 import numpy as np
 
+from hearsay.base.names import MS
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
@@ -24,6 +25,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import by_number
 from hearsay.judging.messages import CLIENTS, KINDS, Messages
+from hearsay.nemesis.effects import Link
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.partition import describe_silence
 from hearsay.report.cycle_drawing import names_in_cycle
@@ -38,8 +40,6 @@ from hearsay.report.wording import (
     elements_at_issue,
     shorten,
 )
-from hearsay.system_under_test.control import Link
-from hearsay.system_under_test.names import MS
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from string import digits
 from typing import Final, NamedTuple, assert_never
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.faults import fates
 from hearsay.checker.figures import Figure
@@ -24,7 +25,6 @@ from hearsay.checker.verdict import (
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
-from hearsay.histories.op import SECOND, Nanos
 from hearsay.histories.quantities import format_count, list_names
 from hearsay.report.log_table import log_lines
 from hearsay.report.wording import abridger, elements_at_issue, shorten, visible

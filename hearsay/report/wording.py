@@ -10,13 +10,14 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
+from hearsay.base.names import SECOND
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge
 from hearsay.histories.call import Add, Append, Call, Micro, Outcome, Remove, Send, Txn
 from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, SECOND, Op
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import describe_duration
 
 TEXT_MAX: Final = 200

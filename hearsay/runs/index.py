@@ -18,11 +18,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.files import read_json
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.files import read_json
+from hearsay.base.wall_clock import utc_now
 from hearsay.runs.store import CAMPAIGNS, RunDirectory
-from hearsay.system_table import BUILT_IN
-from hearsay.wall_clock import utc_now
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
 
 FILE_NAME: Final = ".hearsay-index.sqlite"

@@ -15,12 +15,9 @@ from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
-from hearsay.seeds import derive
-from hearsay.system_table import BUILT_IN
+from hearsay.base.seeds import derive
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
-
-ALL: Final = "all"
-"""The value of ``--faults`` that stands for every kind that the system supports."""
 
 DURATION: Final = "DURATION"
 """The metavar of options that take "30s" or "5m"."""

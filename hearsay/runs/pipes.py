@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import IO, Final
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
 
 STANDARD_INPUT: Final = Path("/dev/stdin")

@@ -9,11 +9,11 @@ from typing import Final
 
 import msgspec
 
-from hearsay.loading import names_code
+from hearsay.base.loading import names_code
+from hearsay.base.wall_clock import utc_now
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
-from hearsay.user_workloads import absolute
-from hearsay.wall_clock import utc_now
+from hearsay.runs.user_workloads import absolute
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
 _ROOT: Final = Path(__file__).parents[2]

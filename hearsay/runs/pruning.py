@@ -6,10 +6,10 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from hearsay.errors import EnvironmentFailure
+from hearsay.base.errors import EnvironmentFailure
+from hearsay.base.wall_clock import utc_now
 from hearsay.runs.index import UNREADABLE, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.wall_clock import utc_now
 
 MIB: Final = 2**20
 GIB: Final = 2**30

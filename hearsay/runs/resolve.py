@@ -11,17 +11,17 @@ from typing import Any, Final, get_args
 import msgspec
 from msgspec import UNSET
 
+from hearsay.base.errors import BadInput
+from hearsay.base.loading import names_code
+from hearsay.base.old_names import OLD_COMMANDS
 from hearsay.checker.figures import MSGS_PER_OP
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.spelling import not_one_of
-from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
-from hearsay.loading import names_code
 from hearsay.nemesis.schedule import Schedule
-from hearsay.old_names import OLD_COMMANDS
+from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
 from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions
-from hearsay.system_table import BUILT_IN, bugs_of, check_nodes
-from hearsay.user_workloads import absolute, load_workload
+from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
+from hearsay.runs.user_workloads import absolute, load_workload
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
 from hearsay.workloads.client_options import ClientOptions

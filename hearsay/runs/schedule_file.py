@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
+from hearsay.base.names import NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.names import NodeId
 
 
 def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> Schedule:

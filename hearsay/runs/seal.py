@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hearsay.files import read_json, writing
+from hearsay.base.files import read_json, writing
 from hearsay.runs.store import RunDirectory
 
 

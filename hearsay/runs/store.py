@@ -24,10 +24,10 @@ from typing import Final
 
 import msgspec
 
-from hearsay import mounts
+from hearsay.base import mounts
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.files import read_json, replace_file
 from hearsay.checker.verdict import Valid, Verdict, combine
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.files import read_json, replace_file
 from hearsay.histories.cluster.messages import MESSAGES_FILE
 from hearsay.histories.quantities import by_number
 from hearsay.histories.spelling import did_you_mean

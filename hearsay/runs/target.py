@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from hearsay.histories.formats.source import file_of
 from hearsay.histories.formats.traces import traces_in
 from hearsay.runs.pipes import STANDARD_INPUT, is_pipe

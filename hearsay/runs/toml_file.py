@@ -8,8 +8,8 @@ from typing import TypeVar
 
 import msgspec
 
-from hearsay.durations import parse_duration
-from hearsay.errors import BadInput
+from hearsay.base.durations import parse_duration
+from hearsay.base.errors import BadInput
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.runs.resolve import new_name_of

@@ -9,6 +9,9 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import read_json, replace_file
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.figures import NO_FIGURES, Figure
 from hearsay.checker.signatures import by_signature, signatures
@@ -23,8 +26,6 @@ from hearsay.checker.verdict import (
     Verdict,
     combine,
 )
-from hearsay.errors import BadInput
-from hearsay.files import read_json, replace_file
 
 SCHEMA_VERSION: Final = 1
 
@@ -177,3 +178,17 @@ def _verdict(path: Path, checked: _Checked) -> Verdict:
 def anomalies(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
     """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
     return tuple(dict.fromkeys(each.finding for each in by_signature(verdicts)))
+
+
+def of_verdict(verdict: Verdict) -> ExitCode:
+    match verdict:
+        case Valid():
+            return ExitCode.VALID
+        case Invalid():
+            return ExitCode.INVALID
+        case Inconclusive(cause=Cause.CHECKER_CRASHED):
+            return ExitCode.ENVIRONMENT
+        case Inconclusive():
+            return ExitCode.INCONCLUSIVE
+        case _:
+            assert_never(verdict)

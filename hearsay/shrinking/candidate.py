@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import Fault, Halves, Isolate, OneWay, Pause, Shun
 from hearsay.nemesis.faults.network import LeaderSide, Partition
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.shrinking.simpler_steps import certain, retarget, simpler_faults, without_triggers
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 KEEP: Final = "keep"
 """The name of the moves that keep some faults and drop the others."""

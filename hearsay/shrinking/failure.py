@@ -6,16 +6,16 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, Nanos
 from hearsay.checker.signatures import by_signature, signatures
 from hearsay.checker.verdict import Verdict
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import MAIN_PHASE, Event, FaultBegan, Invoked, Note
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.histories.spelling import not_one_of
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import read_verdicts
 from hearsay.shrinking.candidate import Symptom
-from hearsay.system_under_test.names import MS
 
 
 def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:

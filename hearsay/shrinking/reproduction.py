@@ -12,13 +12,13 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from hearsay.driver.system_file import command_for, own_defaults
 from hearsay.histories.quantities import format_count
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
-from hearsay.systems.file import command_for, own_defaults
 
 RUNS_MAX: Final = 30
 """The test makes at most this many runs."""

@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import (
     BumpClock,
     CrashAt,
@@ -30,9 +32,6 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Named, Target
-from hearsay.system_under_test import names
-from hearsay.system_under_test.control import Moment
-from hearsay.system_under_test.names import MS, SECOND
 
 
 def simpler_calls(call: StockCall) -> Iterator[StockCall]:
@@ -68,7 +67,7 @@ def without_triggers(
     steps = [step for step in faults if step.when is None]
     for number, event in began.items():
         if (step := faults[number]).when is not None:
-            at_ns = names.Nanos(event.time - start_ns)
+            at_ns = Nanos(event.time - start_ns)
             steps.append(replace(step, at_ns=at_ns, fault=_named(step.fault, event), when=None))
     return tuple(sorted(steps, key=lambda step: step.at_ns))
 
@@ -76,12 +75,12 @@ def without_triggers(
 def _named(fault: Fault, began: FaultBegan) -> Fault:
     if not began.nodes:
         return fault
-    hit = Named(tuple(names.NodeId(node) for node in began.nodes))
+    hit = Named(tuple(NodeId(node) for node in began.nodes))
     match fault:
         case Halves(how=how):
             return Isolate(hit, how=how)
         case OneWay(how=how):
-            ends = (sorted({names.NodeId(cut[end]) for cut in began.cuts}) for end in (0, 1))
+            ends = (sorted({NodeId(cut[end]) for cut in began.cuts}) for end in (0, 1))
             return OneWay(*(Named(tuple(it)) for it in ends), how=how) if began.cuts else fault
         case _:
             return retarget(fault, lambda _: hit)
@@ -128,11 +127,9 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
             if jitter:
                 yield SlowLinks(target, latency)
-            yield from (
-                SlowLinks(target, names.Nanos(ns), jitter) for ns in _rounder(latency, jitter)
-            )
+            yield from (SlowLinks(target, Nanos(ns), jitter) for ns in _rounder(latency, jitter))
         case SlowDisk(target=target, latency_ns=latency):
-            yield from (SlowDisk(target, names.Nanos(ns)) for ns in _rounder(latency, 1))
+            yield from (SlowDisk(target, Nanos(ns)) for ns in _rounder(latency, 1))
         case BumpClock(target=target, offset_ns=offset):
             sign = 1 if offset > 0 else -1
             yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))

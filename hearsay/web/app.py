@@ -16,12 +16,12 @@ from starlette.requests import Request
 from starlette.responses import FileResponse, HTMLResponse, Response, StreamingResponse
 from starlette.routing import Route
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.summary import Summary, read_summary
-from hearsay.errors import BadInput
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.runs.index import WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
-from hearsay.system_table import BUILT_IN
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.files import file_of, lines_of
 from hearsay.web.guard import STORED_POLICY, Guard
 from hearsay.web.pages import compare_runs, page_of

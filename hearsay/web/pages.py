@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.errors import HearsayError
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
-from hearsay.errors import HearsayError
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal

@@ -11,6 +11,8 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.names import SECOND
+from hearsay.base.wall_clock import pause, utc_now
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     Completed,
@@ -26,10 +28,8 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.journal import decode_event
-from hearsay.histories.op import SECOND
 from hearsay.report.wording import shorten
 from hearsay.runs.store import RunDirectory
-from hearsay.wall_clock import pause, utc_now
 
 LOOK_AGAIN_S: Final = 0.5
 SILENCE_MAX_S: Final = 60.0

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import UNSET, Struct, UnsetType
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Outcome, StockCall
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 
 SCHEMA_VERSION: Final = 1
 

@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.histories.op import Nanos
+from hearsay.base.names import Nanos
 
 
 class _Observation(Struct, frozen=True, array_like=True):

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.histories.op import Nanos
+from hearsay.base.names import Nanos
 
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""

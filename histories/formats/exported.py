@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Unreadable, unknown_field
@@ -30,7 +31,7 @@ from hearsay.histories.formats.jepsen_writer import NEMESIS, Line, lines_of
 from hearsay.histories.formats.syntax.edn import values
 from hearsay.histories.history import History
 from hearsay.histories.json_values import convert, to_json
-from hearsay.histories.op import Nanos, Op, ProcessId, replace_fields
+from hearsay.histories.op import Op, ProcessId, replace_fields
 
 _Exact: Final = tuple[int, StockCall, Outcome]
 """What the field ``:hearsay`` holds: a checksum of the entries, the call and its outcome."""

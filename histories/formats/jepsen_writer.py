@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, assert_never, cast
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     UNTOLD,
     Acquire,
@@ -43,7 +44,7 @@ from hearsay.histories.ending import final_indices
 from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.entry import Data, Members
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.values import same
 
 NEMESIS: Final = ":nemesis"

@@ -15,11 +15,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.histories.formats.codecs.base import in_words
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.times import Times
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.op import Nanos
 
 _ENDED_BY: Final = {
     "start": ("stop",),

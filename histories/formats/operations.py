@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Indeterminate
 from hearsay.histories.formats.codec import Ambiguous, Codec, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import Times, times_of
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 NO_CALL: Final = "completions without an invocation"
 NO_ORDER: Final = (

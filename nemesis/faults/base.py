@@ -9,11 +9,11 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence, Link, together
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import Resolved, Role, Target, resolve
-from hearsay.system_under_test.control import Evidence, Link, together
-from hearsay.system_under_test.names import NodeId
 
 Hit: TypeAlias = tuple[Sequence[NodeId], Evidence]
 """The nodes that a fault has hit, and what it did there."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, TypeAlias
 
+from hearsay.base.names import Nanos, NodeId
+from hearsay.nemesis.effects import Evidence, together
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import Evidence, together
-from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
-from hearsay.system_under_test.names import Nanos, NodeId
 
 LEASE_DRIFT_PPM: Final = 4_000
 """A drift that leases tolerate, in parts per million."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import Evidence
-from hearsay.system_under_test.names import NodeId
 
 
 class Custom(NodeFault, frozen=True, tag="custom"):

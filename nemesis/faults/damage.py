@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar, TypeAlias
 
+from hearsay.base.globs import require_glob
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Corruption, Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.globs import require_glob
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import (
-    Corruption,
-    Evidence,
-)
-from hearsay.system_under_test.names import NodeId
 
 
 class DamageFault(NodeFault, frozen=True):

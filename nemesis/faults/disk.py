@@ -5,17 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
+from hearsay.base.names import Nanos, NodeId
+from hearsay.nemesis import machine
+from hearsay.nemesis.effects import Evidence, Tearing, together
 from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.faults.process import EndingFault
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test import machine
-from hearsay.system_under_test.control import (
-    Evidence,
-    Tearing,
-    together,
-)
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class LosePower(EndingFault, frozen=True, tag="power"):

@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence, together
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import (
-    Evidence,
-    together,
-)
-from hearsay.system_under_test.names import NodeId
 
 
 class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):

@@ -13,23 +13,12 @@ from typing import ClassVar, Final, TypeAlias
 
 from msgspec.structs import asdict
 
+from hearsay.base.errors import WrongField
+from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
+from hearsay.nemesis.effects import CLIENTS, Evidence, Link, together
 from hearsay.nemesis.faults.base import LinkFault, Scene
-from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.target import (
-    All,
-    AnyNode,
-    Follower,
-    Leader,
-    Minority,
-    Named,
-    Resolved,
-    Target,
-    There,
-    describe_target,
-    minority_size,
-)
-from hearsay.system_under_test.conditions import (
+from hearsay.nemesis.links.conditions import (
     STRAGGLE_MAX_NS,
     UNAVAILABLE,
     Condition,
@@ -47,8 +36,20 @@ from hearsay.system_under_test.conditions import (
     Throttled,
     describe_condition,
 )
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link, together
-from hearsay.system_under_test.names import Nanos, NodeId, WrongField
+from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.target import (
+    All,
+    AnyNode,
+    Follower,
+    Leader,
+    Minority,
+    Named,
+    Resolved,
+    Target,
+    There,
+    describe_target,
+    minority_size,
+)
 
 CUT: Final = Cut()
 

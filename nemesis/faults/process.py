@@ -5,18 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
+from hearsay.base.errors import WrongField
+from hearsay.base.globs import require_glob
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import CALLS, STEPS, Evidence, Moment, together
 from hearsay.nemesis.faults.base import Hit, NodeFault
-from hearsay.nemesis.globs import require_glob
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
-from hearsay.system_under_test.control import (
-    CALLS,
-    STEPS,
-    Evidence,
-    Moment,
-    together,
-)
-from hearsay.system_under_test.names import NodeId, WrongField
 
 
 class EndingFault(NodeFault, frozen=True):

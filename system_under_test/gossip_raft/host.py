@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, assert_never
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, Stopped
 from hearsay.system_under_test.gossip_raft.core.messages import ClientRequest, Message, Unavailable
 from hearsay.system_under_test.gossip_raft.core.node import Node
@@ -17,7 +18,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.ports import Clock, Network, Recorder, Storage
-from hearsay.system_under_test.names import Nanos
 
 INBOX_MAX: Final = 10_000
 INBOX_BYTES_MAX: Final = 64 * 1024 * 1024

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.answers import check_answers
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
@@ -16,7 +17,7 @@ from hearsay.histories.cluster.event import (
     Opened,
 )
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair
 
 ANSWERED = "0: write x 1 [1, 2]\n1: read x -> 1 [3, 4]\n"

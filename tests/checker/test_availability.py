@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.names import Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.availability import Patience, check_availability
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
@@ -21,7 +22,6 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Voted,
 )
-from hearsay.histories.op import Nanos
 from tests.checker.raft.scripts import booted
 
 PATIENCE: Final = Patience(elect=100, abdicate=20, commit=30)

@@ -1,9 +1,9 @@
 from __future__ import annotations
 
+from hearsay.base.names import Nanos
 from hearsay.checker.faults import check_faults
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
-from hearsay.histories.op import Nanos
 
 KILL, CUT, PAUSE = "kill the leader", "isolate n1", "pause a follower"
 BEGAN = "main phase"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied, Settled
-from hearsay.histories.op import Nanos
 
 SETTLED = Settled(time=Nanos(9), settled=True, detail="")
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.models.catalogue import MODELS
@@ -15,7 +16,6 @@ from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, c
 from hearsay.histories.cluster.event import LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
 
 
 def symptoms(model: str, *steps: str) -> set[str]:

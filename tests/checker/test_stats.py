@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.stats import Counts, TimeSpan, peak_concurrency, stats
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import SECOND, Nanos
 
 
 def test_operations_are_counted_by_function_and_outcome() -> None:

@@ -15,8 +15,8 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from hearsay.files import replace_file
-from hearsay.wall_clock import monotonic_seconds, utc_now
+from hearsay.base.files import replace_file
+from hearsay.base.wall_clock import monotonic_seconds, utc_now
 from tests.databases import record
 from tests.databases.page import PAGE, page_of
 from tests.databases.record import Hunted, Search, Tries

@@ -19,7 +19,7 @@ AT_ONCE: Final = 3
 """The number of light trials that run at the same time."""
 
 _CHALLENGES: Final = challenges()
-_UDP: Final = "--system tests/hearsay/systems/over_udp.py --network hosts --faults partition"
+_UDP: Final = "--system tests/system_under_test/over_udp.py --network hosts --faults partition"
 _ETCD_ON_HOSTS: Final = "--system etcd --network hosts --time 35"
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
 _MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"

@@ -10,6 +10,7 @@ from typing import Final, Protocol
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
@@ -31,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
-from hearsay.system_under_test.names import Nanos, NodeId
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.base.names import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
     Append,
@@ -19,7 +20,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Scalar,
     Txn,
 )
-from hearsay.system_under_test.names import MS, Nanos
 from tests.directed.transcript import TranscriptError
 
 

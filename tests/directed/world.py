@@ -47,6 +47,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Final
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
@@ -75,7 +76,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.directed.actor import CHATTER, Actor
 from tests.directed.claims import broken_claim
 from tests.directed.commands import (

@@ -12,7 +12,7 @@ from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"
-BUNDLED = (ROOT / "hearsay/systems/bundled").glob("[a-z]*.py")
+BUNDLED = (ROOT / "system_under_test/databases").glob("[a-z]*.py")
 SYSTEMS = sorted({path.stem for path in BUNDLED} - {"maelstrom"})
 RECORDED = [finding for finding in record.read().finding if finding.history]
 

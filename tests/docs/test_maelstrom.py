@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.exit_codes import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT

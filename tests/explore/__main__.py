@@ -9,7 +9,7 @@ import typer
 from hearsay.cli.command import use_our_commands
 from hearsay.cli.main import main
 from hearsay.cli.options import EPILOG, duration_option
-from hearsay.system_table import BUILT_IN, check_nodes
+from hearsay.runs.system_table import BUILT_IN, check_nodes
 from tests.explore.command import ExploreOptions, run_explore
 
 app = typer.Typer(rich_markup_mode=None, add_completion=False)

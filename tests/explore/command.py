@@ -9,19 +9,19 @@ from typing import Final
 
 from rich.console import Console
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.verdict import Cause, Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.quantities import format_count
-from hearsay.limits import not_a_bug
 from hearsay.report.text import COLOURS
-from hearsay.runs.verdict_file import sentence
+from hearsay.runs.limits import not_a_bug
+from hearsay.runs.verdict_file import of_verdict, sentence
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.wall_clock import deadline_after
 from tests.explore.macro_step import MacroStep
 from tests.explore.schedule import (
     Stage,

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from hearsay.base.names import MS, Nanos
 from hearsay.checker.raft.findings import Invariant
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
@@ -36,7 +37,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
-from hearsay.system_under_test.names import MS, Nanos
 from tests.directed.judging import ASSERTION
 from tests.explore.rest import (
     Number,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     DurableState,
@@ -17,7 +18,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.names import NodeId
 
 Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""

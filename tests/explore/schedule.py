@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from dataclasses import fields
 from typing import Final, assert_never
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
+from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
 from hearsay.system_under_test.gossip_raft.core.state import Role
-from hearsay.system_under_test.names import Nanos
 from tests.directed.actor import Actor
 from tests.directed.judging import JudgedWorld, findings
 from tests.explore.census import CensusNode

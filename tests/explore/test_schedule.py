@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from tests.explore.schedule import Stage, format_schedule, parse_schedule
 
 FOUND = {

@@ -18,10 +18,12 @@ from typing import assert_never
 
 from msgspec import structs
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.seeds import derive
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Verdict
 from hearsay.driver.planning import driver_of, plan_faults
-from hearsay.errors import BadInput
 from hearsay.histories.call import (
     Call,
     Failed,
@@ -34,7 +36,7 @@ from hearsay.histories.call import (
     answers_with,
 )
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
@@ -42,7 +44,6 @@ from hearsay.judging.check_spec import CONDITIONS
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import opening_of, workload_of
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -63,7 +64,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Term,
 )
-from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.catalogue import options
 from hearsay.workloads.options import Option, Setting
 from tests.hearsay.virtual_run import Run, instant

@@ -5,9 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 from hearsay import check
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
@@ -16,7 +17,6 @@ from hearsay.nemesis.schedule import Timed, arrange
 from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.names import SECOND, Nanos
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)

@@ -9,22 +9,22 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import NodeId
 from hearsay.campaign.conduct import sweep
 from hearsay.campaign.records import CampaignDirectory, Findings
-from hearsay.errors import BadInput
+from hearsay.nemesis.disks.named_files import NamedFiles
 from hearsay.runs.index import FILE_NAME, WORDS, RunFilter
 from hearsay.runs.options import RunOptions
 from hearsay.runs.pruning import prune
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes import linux
-from hearsay.systems.faults.named_files import NamedFiles
-from hearsay.systems.hosts.isolation import isolated
+from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.system_under_test.nodes import linux
 from tests.checker.verdicts import valid
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored
-from tests.hearsay.systems.hosts.allowed import require_hosts
+from tests.system_under_test.hosts.allowed import require_hosts
 
 
 def contents(folder: Path) -> dict[Path, bytes]:

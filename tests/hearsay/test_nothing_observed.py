@@ -14,9 +14,9 @@ from typing import Final
 import pytest
 
 from hearsay import check
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError
 from hearsay.judging.check_spec import CONDITIONS, CheckOptions
 from hearsay.workloads.catalogue import WORKLOADS

@@ -81,7 +81,7 @@ def test_checks_and_simulations_need_nothing_of_linux(command: str, tmp_path: Pa
 
 def test_a_worker_on_macos_dies_with_its_parent(tmp_path: Path) -> None:
     program = (
-        "import os, signal; from hearsay.workers import spread;"
+        "import os, signal; from hearsay.runs.workers import spread;"
         "list(spread(lambda _: (print(os.getpid(), flush=True), signal.pause()), [1], 2))"
     )
     with subprocess.Popen(
@@ -101,7 +101,7 @@ def test_a_live_run_on_macos_is_refused_in_one_sentence(
     command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (file := tmp_path / "live.toml").write_text(CAMPAIGN.format("live"))
-    monkeypatch.setattr("hearsay.operating_system.sys", SimpleNamespace(platform="darwin"))
+    monkeypatch.setattr("hearsay.base.operating_system.sys", SimpleNamespace(platform="darwin"))
     done = hearsay_here(*command.split(), cwd=tmp_path)
     (line,) = done.stderr.splitlines()
     assert (done.returncode, done.stdout) == (4, "")

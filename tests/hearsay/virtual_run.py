@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias, assert_never
 
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -27,8 +28,7 @@ from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, FaultBegan, Invoked
-from hearsay.histories.op import Nanos, ProcessId
-from hearsay.system_under_test.names import MS, SECOND
+from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import EachWorker, Generator, once
 
 

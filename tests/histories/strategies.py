@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, assert_never
 
 from hypothesis import strategies as st
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -45,7 +46,7 @@ from hearsay.histories.call import (
     answers_with,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 INT_MAX: Final = 2**63 - 1
 VALUES: Final = st.integers(0, 3)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     Append,
     CompareAndSet,
@@ -26,7 +27,7 @@ from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 
 JEPSEN = """\
 ; A comment, [ and all

@@ -6,6 +6,7 @@ import tracemalloc
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -21,7 +22,7 @@ from hearsay.histories.columns import FUNCTIONS
 from hearsay.histories.errors import HistoryError, MalformedHistory
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 
 
 def an_op(

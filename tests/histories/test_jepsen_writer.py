@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
@@ -14,7 +15,6 @@ from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
 from hearsay.judging.judge import judge
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.ops import op_of

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import CompareAndSet, Ok, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,
@@ -32,7 +33,7 @@ from hearsay.histories.journal import (
     read_journal,
     read_trace,
 )
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 
 EVENTS: tuple[Event, ...] = (

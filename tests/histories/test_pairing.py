@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,
@@ -18,7 +19,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.histories.pairing import NEVER_UNDONE, UNFINISHED, pair
 
 

@@ -17,6 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay import Model, check
+from hearsay.base.names import Nanos
 from hearsay.checker.answers import check_answers
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Inconclusive
@@ -32,10 +33,10 @@ from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import decode_event, encode_event
 from hearsay.histories.notation import describe_call
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.user_calls import restore_calls
 from hearsay.histories.values import freeze, freeze_call, identity, same, value_of
-from hearsay.systems.keys import with_prefix
+from hearsay.system_under_test.user_code.keys import with_prefix
 
 SHOWN = UserCalls(is_for_display=True)
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from hearsay.system_under_test.conditions import Condition, Cut
-from hearsay.system_under_test.control import Evidence, Holds, Link
-from hearsay.system_under_test.names import NodeId
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence, Link
+from hearsay.nemesis.links.conditions import Condition, Cut
+from hearsay.system_under_test.nodes.holds import Holds
 
 
 def node_names(count: int) -> tuple[NodeId, ...]:

@@ -10,9 +10,9 @@ from hypothesis import given
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, effects_of
 from hearsay.nemesis.fault import Custom, Fault, HealAll, Isolate, kind_of
 from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, forms_of, names_in
+from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.strategies import conditions
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test.conditions import Condition, Cut, Flapping
 
 
 @pytest.mark.parametrize("name", FAULT_KINDS)

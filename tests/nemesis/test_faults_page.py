@@ -7,8 +7,8 @@ from typing import get_args
 
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import FAULT_KINDS, is_usual
+from hearsay.nemesis.links.conditions import Condition
 from hearsay.nemesis.toml_schedule import read
-from hearsay.system_under_test.conditions import Condition
 from tests.golden_files import GoldenFiles
 from tests.nemesis.fake_system import node_names
 from tests.tidy.source_tree import ROOT

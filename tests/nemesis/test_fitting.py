@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import (
     Bridge,
@@ -25,7 +26,6 @@ from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Timed, arrange
 from hearsay.nemesis.strategies import faults
 from hearsay.nemesis.target import All, Leader, Named
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.nemesis.fake_system import FakeSystem, node_names
 
 N9 = Named((NodeId("n0"), NodeId("n9")))

@@ -4,7 +4,9 @@ import random
 
 import pytest
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
+from hearsay.nemesis.effects import CLIENTS, Evidence, Link
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode
 from hearsay.nemesis.fault import (
     Bridge,
@@ -34,9 +36,7 @@ from hearsay.nemesis.faults.network import (
     HalfOpenConnections,
 )
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
-from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
-from hearsay.system_under_test.conditions import (
+from hearsay.nemesis.links.conditions import (
     Condition,
     Lossy,
     Refusing,
@@ -44,8 +44,8 @@ from hearsay.system_under_test.conditions import (
     RpcFaultKind,
     Slow,
 )
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from tests.nemesis.fake_system import FakeSystem, node_names
 
 REVERSIBLE: tuple[Fault, ...] = (

@@ -14,6 +14,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from hearsay import Node, Reconfigurable
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.seeds import derive
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import (
@@ -32,12 +34,10 @@ from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import Named
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
-from tests.hearsay.systems.supervisor.supervised import require_supervisor
-from tests.hearsay.systems.test_recovery import LISTENS, Recovering
+from tests.nemesis.supervisor.supervised import require_supervisor
 from tests.system_under_test.gossip_raft.watched import done
+from tests.system_under_test.nodes.test_recovery import LISTENS, Recovering
 
 N0, N1 = Named((NodeId("n0"),)), Named((NodeId("n1"),))
 ENDING = (Kill, Terminate, LosePower)

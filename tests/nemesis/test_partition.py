@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
+from hearsay.nemesis.effects import Link
 from hearsay.nemesis.errors import ImpossibleShape
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.network import FlappingPrimary
-from hearsay.system_under_test.control import Link
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.nemesis.fake_system import cuts_in, node_names
 
 

@@ -7,14 +7,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hearsay.base.names import SECOND, Nanos
+from hearsay.base.old_names import OLD_FAULTS
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, Isolate, Kill, MajoritiesRing, Pause, Terminate, kind_of
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named
-from hearsay.old_names import OLD_FAULTS
-from hearsay.system_under_test.names import SECOND, Nanos
 from tests.nemesis.fake_system import node_names
 
 THREE = node_names(3)

@@ -6,12 +6,12 @@ import random
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import NobodyToHit
 from hearsay.nemesis.fault import FlipBit, Kill
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
-from hearsay.system_under_test.names import NodeId
 from tests.nemesis.fake_system import node_names
 
 

@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import (
     Bridge,
@@ -22,7 +23,6 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.schedule import Schedule, Timed, arrange, decode, encode
 from hearsay.nemesis.strategies import schedules
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.nemesis.fake_system import node_names
 
 EVERY_FAULT: tuple[Fault, ...] = (

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.target import (
     All,
@@ -22,7 +23,6 @@ from hearsay.nemesis.target import (
     describe_target,
     resolve,
 )
-from hearsay.system_under_test.names import NodeId
 from tests.nemesis.fake_system import node_names
 
 N0, N1, N2, N3, N4 = node_names(5)

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Isolate, Kill, OneWay, SlowLinks, TransferLeadership
@@ -9,7 +10,6 @@ from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.nemesis.toml_schedule import read, write
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.nemesis.fake_system import node_names
 
 NODES = node_names(3)

@@ -8,6 +8,7 @@ from itertools import pairwise
 
 import pytest
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule, NobodyToHit
@@ -19,7 +20,6 @@ from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Named, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Occurrence, Restarts, Succession
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 N0, N1, N2 = NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
 LIVE = Catalogue(unseen={})

@@ -44,16 +44,25 @@ EXEMPT = {
     ("benchmarks/measure.py", "time.monotonic_ns"): "it measures",
     ("benchmarks/compaction.py", "time.perf_counter"): "it measures",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.time"): "numbers a rebuilt node",
-    ("hearsay/wall_clock.py", "time.monotonic_ns"): "it is the harness's clock",
-    ("hearsay/wall_clock.py", "datetime.now"): "names run directories",
-    ("hearsay/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
-    ("hearsay/systems/bundled/nats.py", "asyncio.sleep"): "it has only what a user's file has",
-    ("hearsay/systems/bundled/pysyncobj.py", "time.sleep"): "it has only what a user's file has",
-    ("hearsay/systems/channel.py", "pickle.loads"): "it comes from a fork of this process",
-    ("hearsay/systems/client_processes.py", "pickle.loads"): "it comes from the parent process",
+    ("hearsay/base/wall_clock.py", "time.monotonic_ns"): "it is the harness's clock",
+    ("hearsay/base/wall_clock.py", "datetime.now"): "names run directories",
+    ("hearsay/base/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
+    ("system_under_test/databases/nats.py", "asyncio.sleep"): "it has only what a user's file has",
+    (
+        "system_under_test/databases/pysyncobj.py",
+        "time.sleep",
+    ): "it has only what a user's file has",
+    (
+        "system_under_test/user_code/channel.py",
+        "pickle.loads",
+    ): "it comes from a fork of this process",
+    (
+        "system_under_test/user_code/client_processes.py",
+        "pickle.loads",
+    ): "it comes from the parent process",
 }
 # Files in these folders are self-contained, like a user's, so they may repeat class names.
-MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "examples/", "hearsay/systems/bundled/")
+MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "examples/", "system_under_test/databases/")
 
 
 def _dotted(node: ast.expr) -> str:

@@ -22,7 +22,11 @@ RUNTIME, SIMULATION, MUTANTS = f"{RAFT}.runtime", f"{RAFT}.simulation", f"{RAFT}
 PROCESSES, OWN_PAGES = f"{SHARED}.processes", f"{SHARED}.own_pages"
 HISTORIES, CHECKER, NEMESIS = "hearsay.histories", "hearsay.checker", "hearsay.nemesis"
 WORKLOADS, PROTOS = "hearsay.workloads", "hearsay.protos"
-BUNDLED, LAB, TABLE = "hearsay.systems.bundled", "hearsay.lab", "hearsay.system_table"
+BUNDLED, LAB, TABLE = (
+    "hearsay.system_under_test.databases",
+    "hearsay.lab",
+    "hearsay.runs.system_table",
+)
 PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators")}
 GRPC = {"grpc", "google.protobuf"}
 # The pure modules at the top of system_under_test/: the words in which faults are injected.
@@ -34,8 +38,8 @@ FAULT_INTERFACES = {
 MAY_IMPORT: dict[str, set[str]] = {
     HISTORIES: {"numpy"},
     f"{HISTORIES}.table": {HISTORIES, "pandas"},
-    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "hearsay.compiler"},
-    CHECKER: {HISTORIES, "numpy", "hearsay.compiler", "scipy"},
+    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "hearsay.base.compiler"},
+    CHECKER: {HISTORIES, "numpy", "hearsay.base.compiler", "scipy"},
     WORKLOADS: {HISTORIES, CHECKER},
     NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
     PROTOS: {*GRPC, "grpc_tools"},
@@ -56,8 +60,13 @@ MAY_IMPORT: dict[str, set[str]] = {
     BUNDLED: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
     | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
-    "hearsay.kernel_cache": {"numba"},
-    "hearsay.compiler": {"hearsay.kernel_cache", "hearsay.wall_clock", "numba", "numpy"},
+    "hearsay.base.kernel_cache": {"numba"},
+    "hearsay.base.compiler": {
+        "hearsay.base.kernel_cache",
+        "hearsay.base.wall_clock",
+        "numba",
+        "numpy",
+    },
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     f"{LAB}.cluster.calls": {NEMESIS, PROTOS, RUNTIME, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
@@ -77,7 +86,7 @@ PURE_STANDARD_LIBRARY = {
 PURE = (
     *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, SHARED),
     *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.driver.fault_times"),
-    "hearsay.seeds",
+    "hearsay.base.seeds",
 )
 IMPURE = (
     *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages"),
@@ -110,8 +119,10 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
         # The format of traces is the one thing that nodes share with their checkers.
         allowed |= {f"{SHARED}.names", f"{HISTORIES}.cluster.trace"}
     else:
-        allowed |= {"hearsay.mistakes"}  # Whoever calls a user's code must be able to blame it.
-        allowed |= {"hearsay.durations", "hearsay.old_names"}
+        allowed |= {
+            "hearsay.base.mistakes"
+        }  # Whoever calls a user's code must be able to blame it.
+        allowed |= {"hearsay.base.durations", "hearsay.base.old_names"}
     allowed |= SHELL_LIBRARY.get(module, set())
     if any(_under(module, p) for p in IMPURE) or not any(_under(module, p) for p in PURE):
         allowed |= sys.stdlib_module_names

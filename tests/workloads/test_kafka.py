@@ -10,6 +10,7 @@ from itertools import count
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.verdict import Invalid, Valid
@@ -31,7 +32,7 @@ from hearsay.histories.call import (
 from hearsay.histories.formats.exported import export
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
-from hearsay.histories.op import Nanos, replace_fields
+from hearsay.histories.op import replace_fields
 from hearsay.workloads.catalogue import workload
 from tests.workloads.generators.simulation import history_of, simulate
 

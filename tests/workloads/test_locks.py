@@ -7,11 +7,10 @@ from itertools import pairwise
 
 import pytest
 
+from hearsay.base.names import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Acquire, Call, Failed, Ok, Outcome, Release
-from hearsay.histories.op import Nanos
-from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.workloads.generators.simulation import SimulatedCall, history_of, simulate
 

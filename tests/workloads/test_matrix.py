@@ -12,11 +12,11 @@ from typing import Final
 import pytest
 
 from hearsay import check
+from hearsay.base.names import SECOND
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.planning import plan_faults
-from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.judge import judge
 from hearsay.lab.own_faults import SIMULATED
@@ -24,9 +24,9 @@ from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, workload_of
+from hearsay.runs.verdict_file import of_verdict
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.names import SECOND
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run

@@ -9,11 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import Call, CompareAndSet, Increment, Ok, Read, Txn, Write
-from hearsay.histories.op import Nanos
 from hearsay.lab.cluster.requests import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
-from hearsay.system_under_test.names import MS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
 from hearsay.workloads.errors import BadOption, UnknownWorkload

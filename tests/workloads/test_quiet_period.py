@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.stable_latency import stable_latencies
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
@@ -15,13 +16,12 @@ from hearsay.driver.effects import OpenClient
 from hearsay.driver.planning import driver_of, plan_faults
 from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, ProcessId, replace_fields
+from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.judge import judge
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, workload_of
-from hearsay.system_under_test.names import MS, SECOND
 from tests.hearsay.virtual_run import Run
 
 

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.call import (
@@ -23,7 +24,6 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers, workload
 from hearsay.workloads.generators.base import Limit
 from tests.ops import op_of

@@ -6,11 +6,10 @@ import random
 
 import pytest
 
+from hearsay.base.names import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Outcome, Poll, Scalar, Send, Txn
-from hearsay.histories.op import Nanos
-from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.workloads.generators.simulation import history_of, simulate
 

@@ -14,10 +14,12 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import writing
+from hearsay.base.operating_system import cores
+from hearsay.base.wall_clock import cpu_seconds, spent_after
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.exit_codes import ExitCode
-from hearsay.files import writing
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.shrink import judging
 from hearsay.lab.exploration.explorers import as_drawn, explorer_of
@@ -27,11 +29,9 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     write_regression,
 )
-from hearsay.limits import not_a_bug
-from hearsay.operating_system import cores
+from hearsay.runs.limits import not_a_bug
+from hearsay.runs.workers import spread
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.wall_clock import cpu_seconds, spent_after
-from hearsay.workers import spread
 from tests.directed.judging import judge_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,

@@ -20,8 +20,9 @@ from typing import Final, Protocol, TypeAlias, assert_never
 
 from msgspec import Struct
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Outcome
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.draws import Draws, draw
 
 BACKLOG_INTERVALS_MAX: Final = 10

@@ -6,8 +6,9 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Poll, Txn
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Calls,

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Generic, Protocol
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model, State
 from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find, refuter
@@ -14,7 +15,7 @@ from hearsay.checker.linearizability.search.search import SearchCounterexample, 
 from hearsay.checker.models.catalogue import known_as
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, replace_fields
+from hearsay.histories.op import FOREVER, Op, replace_fields
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns

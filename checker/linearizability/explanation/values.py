@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import ValueModel
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.dependencies import Sources
@@ -22,7 +23,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
 from hearsay.checker.linearizability.explanation.zones import Zone, conflict
 from hearsay.histories.call import Failed, Ok, Read
 from hearsay.histories.notation import Clock, clock_for
-from hearsay.histories.op import FOREVER, Nanos, Op, answer_of, precedes
+from hearsay.histories.op import FOREVER, Op, answer_of, precedes
 from hearsay.histories.quantities import how_often
 
 _SOURCES_SHOWN: Final = 4

@@ -13,9 +13,10 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import ValueModel
 from hearsay.histories.call import Failed, Ok
-from hearsay.histories.op import Nanos, Op, answer_of
+from hearsay.histories.op import Op, answer_of
 
 _START: Final = Nanos(-1)
 

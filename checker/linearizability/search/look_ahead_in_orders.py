@@ -11,11 +11,12 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.checker.models.lists import AppendList, ListState
 from hearsay.checker.models.queues import Queue, QueueState
 from hearsay.histories.call import Call, Dequeue, Enqueue, Failed, Ok, Read
-from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.values import identity
 
 _HOPELESS: Final = Inconsistent("this step contradicts a later answer")

@@ -7,6 +7,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, ClassVar, assert_never
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model, has_values
 from hearsay.checker.errors import CheckerError
 from hearsay.checker.linearizability.weaker.reads import (
@@ -19,7 +20,6 @@ from hearsay.checker.linearizability.weaker.reads import (
 from hearsay.checker.models.shortcuts import judge_by, model_for
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos
 
 
 class Condition(Enum):

@@ -13,6 +13,7 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import ValueModel, answers_in, by_object, object_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import UNTOLD, Failed, Ok, observes
@@ -24,7 +25,7 @@ from hearsay.histories.notation import (
     describe_op,
     describe_outcome,
 )
-from hearsay.histories.op import FOREVER, Nanos, Op, answer_of, precedes
+from hearsay.histories.op import FOREVER, Op, answer_of, precedes
 from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)

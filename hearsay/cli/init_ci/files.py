@@ -14,12 +14,12 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.init_ci.named_system import NamedSystem, find_system
 from hearsay.cli.init_ci.origin import address_of, pack_wheel, wheel_name
 from hearsay.cli.inspecting.systems import starter_for
 from hearsay.cli.terminal import print_text
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 

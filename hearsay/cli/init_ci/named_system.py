@@ -7,10 +7,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.systems import STARTER
-from hearsay.errors import BadInput
 from hearsay.histories.spelling import not_one_of
-from hearsay.system_table import SYSTEMS
+from hearsay.runs.system_table import SYSTEMS
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.moments import visible_at
 from hearsay.checker.verdict import Invalid
-from hearsay.errors import BadInput
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.runs.store import RunDirectory

@@ -8,10 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos, NodeId
 from hearsay.cli.terminal import print_columns, print_text
 from hearsay.driver.planning import node_names
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
+from hearsay.driver.system_file import load_catalogue, prepare, with_defaults
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import (
     SAMPLE_NODES,
@@ -24,8 +26,6 @@ from hearsay.nemesis.kinds import (
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import check_options, read_options
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.systems.file import load_catalogue, prepare, with_defaults
 
 _USUAL: Final = "A kind alone chooses among the variants with a star."
 

@@ -9,12 +9,12 @@ from typing import Any, Final
 
 import typer
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.garbage_collection import suspend_collection
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.terminal import Terminal, print_error, print_json, print_text, screen_width
 from hearsay.cli.waiting import waiting
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
-from hearsay.garbage_collection import suspend_collection
 from hearsay.histories.formats.times import UNTIMED
 from hearsay.library.check import check
 from hearsay.library.judgement import Judgement

@@ -105,8 +105,8 @@ def check(
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from msgspec import UNSET, Raw
 
+    from hearsay.base.errors import BadInput
     from hearsay.cli.inspecting.check import check_target
-    from hearsay.errors import BadInput
     from hearsay.judging.check_spec import renamed_by
 
     options = {

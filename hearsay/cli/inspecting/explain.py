@@ -13,14 +13,14 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
+from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
 from hearsay.cli.planted_bug import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
 from hearsay.cli.waiting import waiting
-from hearsay.errors import BadInput, ReportError
-from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
@@ -36,7 +36,7 @@ from hearsay.report.text import (
 from hearsay.runs.pipes import is_pipe
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
-from hearsay.runs.verdict_file import read_figures, read_verdicts, sentence, word
+from hearsay.runs.verdict_file import of_verdict, read_figures, read_verdicts, sentence, word
 
 
 def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:

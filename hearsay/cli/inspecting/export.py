@@ -7,17 +7,18 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import writing
+from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
 from hearsay.cli.terminal import print_error
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.export.dot import dot
 from hearsay.export.perfetto import perfetto
 from hearsay.export.shiviz import shiviz
 from hearsay.export.table import write_csv, write_parquet
-from hearsay.files import writing
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count
@@ -26,7 +27,6 @@ from hearsay.judging.analysis import analyze
 from hearsay.report.from_run import messages_of
 from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts
-from hearsay.wall_clock import deadline_after
 
 CHECK_SECONDS: Final = 60.0
 """The time limit for the check that precedes an export to ShiViz.

@@ -12,6 +12,8 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.inspecting.around import (
     AROUND_FAILURE,
     Part,
@@ -20,8 +22,6 @@ from hearsay.cli.inspecting.around import (
 from hearsay.cli.inspecting.no_match import say_no_match
 from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.call import Failed, Indeterminate, Ok, Txn, function_of, key_of
 from hearsay.histories.journal import read_journal
 from hearsay.histories.json_values import to_json
@@ -35,8 +35,8 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.histories.spelling import not_one_of
-from hearsay.limits import require_known
 from hearsay.report.log import SOURCES, LogLine, read_run_log
+from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 

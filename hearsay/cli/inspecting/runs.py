@@ -15,20 +15,20 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.base.durations import nanoseconds_in
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import say_no_match
 from hearsay.cli.terminal import Terminal, print_text
-from hearsay.durations import nanoseconds_in
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.histories.spelling import not_one_of
-from hearsay.limits import not_a_bug, require_known
 from hearsay.nemesis.kinds import FAULT_KINDS, why_unknown
 from hearsay.report.text import COLOURS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
+from hearsay.runs.limits import not_a_bug, require_known
 from hearsay.runs.pruning import GIB, LARGE, MIB, prune
-from hearsay.system_table import BUILT_IN, SYSTEMS, bugs_of
-from hearsay.wall_clock import utc_now
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
 from hearsay.workloads.catalogue import names_of_workloads
 
 _ISO: Final = "%Y-%m-%dT%H:%M:%SZ"

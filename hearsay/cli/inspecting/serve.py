@@ -9,9 +9,9 @@ from typing import Final
 
 import uvicorn
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput, EnvironmentFailure
-from hearsay.exit_codes import ExitCode
 from hearsay.web.app import pages
 
 LOOPBACK: Final = "127.0.0.1"

@@ -9,10 +9,10 @@ from collections.abc import Callable, Sequence
 from contextlib import nullcontext, redirect_stdout
 from typing import Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.cli.failures import explain_failure
 from hearsay.cli.terminal import print_error, print_json, print_text
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode, worst
 from hearsay.histories.quantities import format_count
 from hearsay.runs.pipes import STANDARD_INPUT, name_of_file
 from hearsay.runs.target import STANDARD_INPUTS

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec

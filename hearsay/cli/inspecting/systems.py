@@ -12,13 +12,13 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.mistakes import BUNDLED
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.spelling import not_one_of
-from hearsay.mistakes import BUNDLED
-from hearsay.system_table import SYSTEMS
-from hearsay.systems.interface.system import System
+from hearsay.runs.system_table import SYSTEMS
+from hearsay.system_under_test.system import System
 
 STARTER: Final = "my_system.py"
 

@@ -7,15 +7,16 @@ import random
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, TypeAlias
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.loading import names_code
+from hearsay.base.names import SECOND, Nanos
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.driver.user_generator import generator_of
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.call import Call
-from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.spelling import not_one_of
-from hearsay.loading import names_code
-from hearsay.user_workloads import load_workload, require_complete, stock_name, workloads_of
+from hearsay.runs.user_workloads import load_workload, require_complete, stock_name, workloads_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,
@@ -79,7 +80,7 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     """Return the workloads of ``system`` by name, and its ``default_options``."""
     if not system:
         return dict(WORKLOADS), {}
-    from hearsay.systems.file import load_system  # noqa: PLC0415  It is slow to import.
+    from hearsay.driver.system_file import load_system  # noqa: PLC0415  It is slow to import.
 
     known, loaded = {}, load_system(system)
     defaults = loaded.defaults.options

@@ -22,7 +22,12 @@ from rich.progress import (
     TimeElapsedColumn,
 )
 
-from hearsay import mounts
+from hearsay.base import mounts
+from hearsay.base.errors import BadInput, HearsayError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import writing
+from hearsay.base.operating_system import cores
+from hearsay.base.wall_clock import utc_now
 from hearsay.campaign import wording
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
 from hearsay.campaign.coverage import Coverage
@@ -49,14 +54,9 @@ from hearsay.campaign.task import Task
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal, screen_width
-from hearsay.errors import BadInput, HearsayError
-from hearsay.exit_codes import ExitCode
-from hearsay.files import writing
 from hearsay.histories.quantities import format_count
-from hearsay.operating_system import cores
 from hearsay.report.text import COLOURS, SCREEN_ROWS
 from hearsay.report.wrapping import in_rows, rows_of
-from hearsay.wall_clock import utc_now
 from hearsay.web.campaign_page import page
 
 if TYPE_CHECKING:

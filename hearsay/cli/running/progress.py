@@ -11,6 +11,7 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.base.names import Nanos
 from hearsay.driver.driver import Phase
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
@@ -25,7 +26,7 @@ from hearsay.histories.cluster.event import (
     Opened,
     Settled,
 )
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import list_names
 from hearsay.runs.options import RunOptions
 

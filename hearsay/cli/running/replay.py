@@ -6,10 +6,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.running.run import TerminalWatcher
 from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import fitting_schedule
-from hearsay.exit_codes import ExitCode
 from hearsay.library.run import make_run
 from hearsay.runs.store import RunDirectory, RunStore
 

@@ -13,6 +13,8 @@ from typing import Any
 
 from rich.console import Console
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.inspecting.explain import open_in_browser, summary_of
 from hearsay.cli.inspecting.runs import warn_if_large
@@ -21,15 +23,13 @@ from hearsay.cli.running.progress import StatusLine
 from hearsay.cli.terminal import Terminal
 from hearsay.cli.waiting import waiting
 from hearsay.driver.planning import left_out
-from hearsay.exit_codes import ExitCode
-from hearsay.histories.op import Nanos
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, run
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory
-from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.processes import tree
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.system_under_test.nodes import tree
 
 
 def make_runs(

@@ -8,17 +8,17 @@ from pkgutil import resolve_name
 
 from rich.console import Console
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.library.shrink import SECONDS, ShrinkResult, shrink_live
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.system_table import SYSTEMS
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.reproduction import describe_size
-from hearsay.system_table import SYSTEMS
-from hearsay.wall_clock import monotonic_seconds
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

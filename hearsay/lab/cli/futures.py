@@ -9,20 +9,21 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.operating_system import cores
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode, of_verdict, worst
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
-from hearsay.limits import seeds_of
-from hearsay.operating_system import cores
+from hearsay.runs.limits import seeds_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.workers import spread
+from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.workers import spread
 
 SEEDS: Final = "0..99"
 """The default of ``--then``: the seeds of the continuations ("futures") to try."""

@@ -6,11 +6,12 @@ from pathlib import Path
 
 from rich.console import Console
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.files import write_run
@@ -18,7 +19,6 @@ from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.library.judged_run import judge_run
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.wall_clock import deadline_after
 
 
 def replay_simulated(

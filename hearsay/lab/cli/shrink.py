@@ -8,12 +8,13 @@ from typing import Final
 from rich.console import Console
 from rich.status import Status
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.wall_clock import deadline_after, spent_after
 from hearsay.checker.base import Budget
 from hearsay.checker.signatures import Signature
 from hearsay.checker.verdict import Verdict
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.running.shrink import ShrinkOptions
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
@@ -26,7 +27,6 @@ from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.failure import stored_verdicts, wanted_anomalies
-from hearsay.wall_clock import deadline_after, spent_after
 
 JUDGING_SECONDS: Final = 30.0
 SECONDS: Final = 120.0

@@ -5,16 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.conduct import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
 from hearsay.cli.planted_bug import unseen
 from hearsay.cli.running.campaign import CampaignOptions, conduct_campaign, say_summary
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
-from hearsay.limits import LIMITS, seeds_of
 from hearsay.report.text import COLOURS
+from hearsay.runs.limits import LIMITS, seeds_of
 
 CHECK_SECONDS: Final = 60.0
 

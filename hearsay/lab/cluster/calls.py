@@ -9,13 +9,13 @@ from collections.abc import Sequence
 
 from google.protobuf.message import DecodeError
 
-from hearsay.nemesis.proxy.messages import InnerCall
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import EXCHANGE
+from hearsay.system_under_test.multiplexed import InnerCall
 
 
 class ExchangeCalls:
-    """The codec of gossip-Raft's RPCs; implements ``nemesis.proxy.messages.Multiplexed``."""
+    """The codec of gossip-Raft's RPCs; implements ``system_under_test.multiplexed.Multiplexed``."""
 
     def carries(self, method: str) -> bool:
         return method == EXCHANGE

@@ -7,7 +7,8 @@ import itertools
 from collections.abc import Mapping
 from typing import Final
 
-from hearsay.system_under_test.control import Evidence
+from hearsay.base.names import NodeId
+from hearsay.nemesis.effects import Evidence
 from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Administration,
@@ -20,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.names import NodeId
 
 STATUS_TIMEOUT_S: Final = 0.5
 ADMINISTRATION_TIMEOUT_S: Final = 5.0

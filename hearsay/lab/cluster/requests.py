@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from typing import Any, Final, assert_never
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
 from hearsay.histories.call import (
     Acquire,
     Add,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from hearsay.base.names import NodeId
 from hearsay.histories.cluster.event import Wait
 from hearsay.lab.cluster.agreement import belief
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import Position
-from hearsay.system_under_test.names import NodeId
 
 Statuses = Mapping[NodeId, Status]
 

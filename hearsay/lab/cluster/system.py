@@ -11,6 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, Self
 
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import deadline_after, pause
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.calls import ExchangeCalls
 from hearsay.lab.cluster.client import SessionClient
@@ -20,10 +22,10 @@ from hearsay.lab.cluster.requests import policy_of
 from hearsay.lab.cluster.settling import waits
 from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
 from hearsay.lab.own_faults import GOSSIP_CUT, PULL_CUT
+from hearsay.nemesis.effects import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
-from hearsay.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.control import Evidence
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.core.log.membership import outsiders
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -42,12 +44,10 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.child import module_command
-from hearsay.systems.interface.node import Node
-from hearsay.systems.interface.settings import Campaign, Clients, Files
-from hearsay.systems.interface.system import Reconfigurable, Replicated, Settling
-from hearsay.wall_clock import deadline_after, pause
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes.child import module_command
+from hearsay.system_under_test.settings import Campaign, Clients, Files
+from hearsay.system_under_test.system import Reconfigurable, Replicated, Settling
 from hearsay.workloads.options import option
 
 POLL_INTERVAL_S: Final = 0.05

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from hearsay.base.names import MS, Nanos
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.client_session import SessionTimeouts
-from hearsay.system_under_test.names import MS, Nanos
 
 GRACE_MS: Final = 1000
 """The driver waits this much longer for a call than the client of the built-in cluster does.

@@ -6,15 +6,15 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, TypeAlias
 
-from hearsay.errors import BadInput
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS
+from hearsay.base.seeds import derive
 from hearsay.histories.spelling import not_one_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions
-from hearsay.system_under_test.names import MS
 
 Explorer: TypeAlias = Callable[[Plan], Plan]
 """A function that turns the plan that was drawn from a seed into the one to run."""

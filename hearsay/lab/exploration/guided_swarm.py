@@ -14,16 +14,16 @@ from typing import Final, TypeAlias
 
 from msgspec import structs
 
+from hearsay.base.names import MS, PPM, SECOND
 from hearsay.nemesis.plan import Pace
 from hearsay.runs.options import RunOptions
-from hearsay.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.system_under_test.names import MS, PPM, SECOND
 from hearsay.workloads.options import Setting
 
 Settings: TypeAlias = dict[str, int | str | None]

@@ -15,8 +15,10 @@ from typing import Final
 
 from msgspec import structs
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, SECOND, US
+from hearsay.base.seeds import derive
 from hearsay.driver.planning import apply_schedule, plan_faults
-from hearsay.errors import BadInput
 from hearsay.lab.exploration.guided_swarm import (
     ENTRIES_BYTES_MAX,
     Draft,
@@ -35,14 +37,12 @@ from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
 from hearsay.runs.resolve import check_options, refuse_message_limit, workload_of
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import FAIR, MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.system_under_test.names import MS, SECOND, US
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, options
 from hearsay.workloads.log import WORKLOAD as RAW_LOG

@@ -12,24 +12,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import SECOND, Nanos
 from hearsay.driver.planning import fitting_schedule
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
-from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import CrashAt, Fault, FlipBit, SkewClock
 from hearsay.nemesis.faults.damage import FileFault
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.shrinking.failure import start_of
 from hearsay.shrinking.simpler_steps import without_triggers
-from hearsay.system_table import BUILT_IN
-from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.names import SECOND
 from hearsay.workloads.generators.scripted import script_of
 
 _STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}

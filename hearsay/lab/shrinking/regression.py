@@ -15,11 +15,11 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.errors import BadInput
+from hearsay.base.files import read_json, writing
 from hearsay.checker.base import Budget
 from hearsay.checker.signatures import Signature, by_signature
 from hearsay.checker.verdict import Invalid
-from hearsay.errors import BadInput
-from hearsay.files import read_json, writing
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
 from hearsay.lab.simulated.files import write_run

@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
+from hearsay.base import names
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.histories.call import Txn
-from hearsay.histories.op import Nanos
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (
     kind_of,
@@ -20,13 +21,11 @@ from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.shrinking.simpler_steps import retarget
-from hearsay.system_under_test import names
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 

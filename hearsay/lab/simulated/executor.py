@@ -8,6 +8,7 @@ from collections.abc import Coroutine
 from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar, assert_never
 
+from hearsay.base.names import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -27,7 +28,7 @@ from hearsay.driver.effects import (
 from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Event, Opened
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import waits

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.files import writing
+from hearsay.base.files import writing
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.journal import JournalWriter, write_trace
 from hearsay.lab.simulated.run import Simulated

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, combine
 from hearsay.lab.simulated.files import write_run
@@ -9,7 +10,6 @@ from hearsay.lab.simulated.run import Simulated
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
-from hearsay.wall_clock import deadline_after
 
 
 def run_and_judge_simulated(

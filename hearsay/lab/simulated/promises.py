@@ -9,10 +9,10 @@ import math
 from dataclasses import dataclass
 from typing import Any, Final
 
+from hearsay.base.names import NodeId
 from hearsay.checker.availability import Patience
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.names import NodeId
 
 ROUNDS_MIN: Final = 8
 """The time limit for electing a leader allows for at least this many failed elections."""

@@ -9,15 +9,16 @@ from typing import Final
 
 from msgspec import ValidationError, convert, structs
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import Nanos
+from hearsay.base.seeds import derive
 from hearsay.checker.base import Budget
 from hearsay.checker.figures import check_limits
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.driver.planning import driver_of, fitting_schedule
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
@@ -31,7 +32,6 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.store import RunDirectory
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant

@@ -17,7 +17,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.compiler import inner_kernel, kernel
+from hearsay.base.compiler import inner_kernel, kernel
 from hearsay.histories.columns import Int64s, UInt8s
 
 STRANGE: Final = -1

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from hearsay.base.names import PPM, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     Lost,
@@ -22,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
     Value,
 )
-from hearsay.system_under_test.names import PPM, Nanos, NodeId
 
 
 class ClientRules:

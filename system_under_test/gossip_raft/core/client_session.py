@@ -34,6 +34,7 @@ from typing import Final, TypeAlias, assert_never
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     LogEntries,
     Lost,
@@ -53,7 +54,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 ATTEMPT_TIMEOUT: Final = Nanos(1_000_000_000)
 OPERATION_TIMEOUT: Final = Nanos(5_000_000_000)

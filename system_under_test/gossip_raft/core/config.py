@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.base.names import Nanos, NodeId
 
 ELECTION_TIMEOUT_MIN: Final = Nanos(1_000_000_000)
 ELECTION_TIMEOUT_MAX: Final = Nanos(2_000_000_000)

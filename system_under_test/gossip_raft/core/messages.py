@@ -14,6 +14,7 @@ from typing import Final, TypeAlias, get_args
 
 from msgspec import Struct
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.types import (
     NOTHING_COMPACTED,
     ORIGIN,
@@ -30,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
     Value,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class GossipRecord(Struct, frozen=True):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from typing import assert_never
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster.trace import (
     UNSTAMPED,
     Applied,
@@ -75,7 +76,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Node:

@@ -7,6 +7,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import NodeEvent, Persisted
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -17,7 +18,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Position,
     Snapshot,
 )
-from hearsay.system_under_test.names import Nanos
 
 
 class Record(Struct, frozen=True):

@@ -16,6 +16,7 @@ import random
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_rules import ClientRules
 from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -35,7 +36,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 GAIN_MIN: Final = Nanos(1_000_000)
 """A node switches to a nearer sync source only if the round trip shrinks by at least this much."""

@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable, Iterable
 from enum import Enum
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster.trace import (
     UNSTAMPED,
     Appended,
@@ -52,7 +53,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 REQUESTS_PER_INCARNATION = 2**32
 

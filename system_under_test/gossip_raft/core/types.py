@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, NewType, TypeAlias
 
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.base.names import Nanos, NodeId
 
 ClientId = NewType("ClientId", str)
 Term = NewType("Term", int)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     Lost,
@@ -21,7 +22,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.names import Nanos
 
 
 class ServesStaleReads(Rules):

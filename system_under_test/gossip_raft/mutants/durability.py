@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import RequestVote
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import DurableState, LogIndex, Position, Term
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
-from hearsay.system_under_test.names import NodeId
 
 
 class _Around:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
     Heartbeat,
@@ -20,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class VotesForAnyLog(Rules):

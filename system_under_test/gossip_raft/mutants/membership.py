@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membership, Position, Term
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.names import NodeId
 
 
 class ChangesBeforeOwnCommit(Rules):

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -20,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class MergesByField(Rules):

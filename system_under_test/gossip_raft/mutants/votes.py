@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import Body, GossipRecord, RequestVote
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.names import NodeId
 
 
 class AsksBeforeSync(Rules):

@@ -6,8 +6,8 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from hearsay.system_under_test.names import Nanos
-from hearsay.system_under_test.processes.linux import true_monotonic_ns
+from hearsay.base.names import Nanos
+from hearsay.system_under_test.nodes.linux import true_monotonic_ns
 
 
 def seconds_since_1970() -> int:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.types import Incarnation
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -15,8 +16,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     LOOPBACK,
     Configuration,
 )
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.child import ChildProcess, Death
+from hearsay.system_under_test.nodes.child import ChildProcess, Death
 
 NODE_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime"
 GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.gateway"

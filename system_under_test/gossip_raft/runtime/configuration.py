@@ -26,10 +26,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
+from hearsay.base.names import NodeId
 from hearsay.histories.spelling import choose_from, not_one_of
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.names import NodeId
 
 LOOPBACK: Final = "127.0.0.1"
 FILE_NAME: Final = "cluster-configuration.json"

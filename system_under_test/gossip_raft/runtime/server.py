@@ -8,6 +8,7 @@ import logging
 import random
 from typing import Any, Final
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.messages import Message, Status, TransferLeadership
 from hearsay.system_under_test.gossip_raft.core.node import Node
@@ -28,8 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.errors import ChildExitCode
+from hearsay.system_under_test.nodes.errors import ChildExitCode
 
 HAND_OVER_MAX_S: Final = 3.0
 """The time limit, in seconds, for a stopping node to hand over leadership and finish its work.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from hearsay.base.names import MS, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Administration,
     Body,
@@ -16,7 +17,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Scheduler
-from hearsay.system_under_test.names import MS, NodeId
 
 NAME: Final = "administrator"
 TIMEOUT_NS: Final = 5_000 * MS

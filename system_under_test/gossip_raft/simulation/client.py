@@ -7,6 +7,7 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -29,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler, Timer
-from hearsay.system_under_test.names import Nanos, NodeId
 
 SEND_MARGIN: Final = Nanos(20_000_000)
 """A request is not sent if less than this time is left until its deadline, as in live runs."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from hearsay.base.names import Nanos
+from hearsay.nemesis.machine import ClockCondition, Strobing
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler, Timer
-from hearsay.system_under_test.machine import ClockCondition, Strobing
-from hearsay.system_under_test.names import Nanos
-from hearsay.system_under_test.wrong_clock import WrongClock
+from hearsay.system_under_test.gossip_raft.simulation.wrong_clock import WrongClock
 
 
 class SimulatedClock:

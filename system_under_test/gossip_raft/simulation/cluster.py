@@ -8,17 +8,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from hearsay.base.names import MS, NodeId
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refusing
-from hearsay.system_under_test.control import (
-    CLIENTS,
-    Corruption,
-    Evidence,
-    Holds,
-    Link,
-    Moment,
-    Tearing,
-)
+from hearsay.nemesis.effects import CLIENTS, Corruption, Evidence, Link, Moment, Tearing
+from hearsay.nemesis.links.conditions import Condition, Crowded, HalfOpen, Refusing
+from hearsay.nemesis.machine import ClockCondition, DiskCondition, Full
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     ClientPolicy,
@@ -50,8 +44,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import (
 )
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Scheduler
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions, SimulatedDisk
-from hearsay.system_under_test.machine import ClockCondition, DiskCondition, Full
-from hearsay.system_under_test.names import MS, NodeId
+from hearsay.system_under_test.nodes.holds import Holds
 
 READMISSION_MAX_NS: Final = 15_000 * MS
 FINISH_MAX_NS: Final = 3_000 * MS

@@ -8,8 +8,9 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.system_under_test.control import Moment
+from hearsay.nemesis.effects import Moment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.node import Node
@@ -22,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedCloc
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 from hearsay.system_under_test.gossip_raft.simulation.storage import SimulatedDisk
-from hearsay.system_under_test.names import Nanos
 
 
 class Life:

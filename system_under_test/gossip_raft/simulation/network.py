@@ -8,7 +8,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from hearsay.system_under_test.conditions import (
+from hearsay.base.names import MS, NodeId
+from hearsay.nemesis.effects import CLIENTS, Evidence, Link
+from hearsay.nemesis.links.conditions import (
     OVERTAKEN_MAX_NS,
     UNHARMED,
     Condition,
@@ -19,8 +21,7 @@ from hearsay.system_under_test.conditions import (
     drawn_latency,
     fate_of_request,
 )
-from hearsay.system_under_test.control import CLIENTS, Evidence, Link
-from hearsay.system_under_test.evidence import evidence_of, summary
+from hearsay.nemesis.links.evidence import evidence_of, summary
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.messages import FROM_CLIENTS, Message, PulledEntries
 from hearsay.system_under_test.gossip_raft.core.types import RequestId
@@ -35,7 +36,6 @@ from hearsay.system_under_test.gossip_raft.simulation.route import (
     wire_bytes,
 )
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.names import MS, NodeId
 
 
 class Bounce(Protocol):

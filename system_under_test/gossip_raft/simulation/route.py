@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, assert_never
 
-from hearsay.system_under_test.conditions import (
+from hearsay.base.names import MS
+from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
     Cut,
@@ -42,7 +43,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     TransferLeadership,
     UpdatePosition,
 )
-from hearsay.system_under_test.names import MS
 
 Deliver = Callable[[Message], None]
 

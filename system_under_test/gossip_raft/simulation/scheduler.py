@@ -10,7 +10,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final, TypeAlias
 
-from hearsay.system_under_test.names import Nanos
+from hearsay.base.names import Nanos
 
 Act: TypeAlias = Callable[[Any], None]
 

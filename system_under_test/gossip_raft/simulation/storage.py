@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
-from hearsay.system_under_test.control import Evidence
+from hearsay.base.names import MS, NodeId
+from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     DamagedLog,
     Owner,
@@ -28,8 +30,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.ports import SyncFailed
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
-from hearsay.system_under_test.names import MS, NodeId
 
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
 
 POLLED = """
     9 at a: txn { send x 7; send y 7 } -> 1 | 1   [0, 1]

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
@@ -17,7 +18,7 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from tests.ops import op_of
 

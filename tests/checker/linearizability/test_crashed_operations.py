@@ -7,6 +7,7 @@ import random
 import pytest
 
 from benchmarks.object_histories import Case, Fault, object_history
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check
@@ -25,7 +26,7 @@ from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Ok, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import Nanos, Op, ProcessId, replace_fields
+from hearsay.histories.op import Op, ProcessId, replace_fields
 from tests.checker.oracle import is_linearizable
 from tests.ops import crashed, late_reads
 

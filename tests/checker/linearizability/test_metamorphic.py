@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, replace_fields
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
@@ -14,7 +15,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES

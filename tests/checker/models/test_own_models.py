@@ -27,6 +27,7 @@ from hearsay import (
     Workload,
     Write,
 )
+from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -43,7 +44,6 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
 from hearsay.histories.values import freeze
-from hearsay.mistakes import UserCodeFailed
 from tests.checker.oracle import is_linearizable
 
 

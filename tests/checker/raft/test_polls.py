@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_invariants
@@ -26,7 +27,6 @@ from hearsay.histories.cluster.poll import (
     StatusPoll,
     difference,
 )
-from hearsay.histories.op import SECOND, Nanos
 
 HELD, LONG = 8, 40
 """Numbers of polls, at ten a second. A node whose last ``LONG`` polls agree is at rest."""

@@ -7,7 +7,7 @@ import random
 import numpy as np
 import pytest
 
-from hearsay import compiler
+from hearsay.base import compiler
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import engine

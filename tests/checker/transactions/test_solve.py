@@ -12,6 +12,7 @@ import pytest
 from msgspec import structs
 
 from benchmarks.transactions import skewed
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, never
 from hearsay.checker.transactions.check import check, columns_of
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
@@ -24,7 +25,6 @@ from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.verdict import Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
 from tests.checker.transactions.executors import ReadCommitted, Shape, SnapshotIsolated, Stale, run
 from tests.checker.transactions.oracle import is_serializable, is_snapshot_isolated
 

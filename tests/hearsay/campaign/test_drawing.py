@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign import work
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
 from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
@@ -20,7 +21,6 @@ from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, t
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.driver.planning import plan_faults
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
@@ -296,7 +296,12 @@ def test_a_missing_server_is_told_once_and_leaves_nothing_to_resume(tmp_path: Pa
 @pytest.mark.deep
 @pytest.mark.live
 def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
-    system = ("--system", str(ROOT / "tests/hearsay/systems/sets_on_disk.py"), "--set", "syncs=no")
+    system = (
+        "--system",
+        str(ROOT / "tests/system_under_test/sets_on_disk.py"),
+        "--set",
+        "syncs=no",
+    )
     more = ("--workload", "set", "--nodes", "1", "--faults", "none", "--time", "2")
     done = hearsay("run", *system, *more, "--store", tmp_path)
     assert done.returncode == 0, done

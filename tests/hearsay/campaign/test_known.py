@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.known import KnownFailure, entries_for, read_known
 from hearsay.campaign.records import Ran
 from hearsay.campaign.spec import known_of, read_spec
 from hearsay.campaign.work import with_findings
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
-from hearsay.errors import BadInput
 from hearsay.histories.history import History
 from hearsay.library.judged_run import JudgedRun
 from hearsay.runs.options import RunOptions

@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from hearsay import JudgedRun
+from hearsay.base.names import Nanos
 from hearsay.campaign.spec import combinations, read_spec
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke

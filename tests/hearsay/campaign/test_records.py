@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.campaign.records import CampaignDirectory, Canary, InUse, undone
-from hearsay.errors import BadInput, EnvironmentFailure
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
 CANARY = Canary(

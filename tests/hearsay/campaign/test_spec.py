@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import read_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.driver.planning import plan_faults
-from hearsay.errors import BadInput
 from hearsay.nemesis.fault import kind_of
 from tests.hearsay.cli.running.test_campaign import written
 

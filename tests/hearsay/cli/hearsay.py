@@ -14,8 +14,8 @@ from unittest.mock import patch
 import pytest
 import typer.main
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli import main
-from hearsay.exit_codes import ExitCode
 from tests.processes import ROOT, TIMEOUT_S
 
 _built_once = cache(typer.main.get_command)

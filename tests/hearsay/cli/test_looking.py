@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.exit_codes import ExitCode
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Ok, Write
 from hearsay.histories.cluster.event import FaultBegan, Settled
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter, read_journal
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import history_of
 from hearsay.report.log import SOURCES, read_run_log
 from hearsay.runs.store import RunDirectory, RunStore

@@ -38,7 +38,7 @@ import contextlib, io, json, os, sys, tempfile, typer
 import hearsay.cli.failures
 import hearsay.cli.inspecting.catalogues as catalogues
 from hearsay.cli.main import app, main
-from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.base.errors import BadInput, EnvironmentFailure
 
 # What a command imports is imported here, and not by each process.
 with contextlib.redirect_stdout(io.StringIO()):

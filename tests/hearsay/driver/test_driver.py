@@ -12,6 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.seeds import derive
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.effects import (
@@ -28,10 +30,8 @@ from hearsay.driver.effects import (
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, NodeDied, Note, Settled
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.histories.pairing import pair
-from hearsay.seeds import derive
-from hearsay.system_under_test.names import MS, SECOND
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
     Calls,

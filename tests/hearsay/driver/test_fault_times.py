@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.driver.effects import Effect, Hurry, Inject, Undo
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Read
 from hearsay.histories.cluster.event import FaultBegan, Note
-from hearsay.histories.op import Nanos
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Occurrence, Restarts, Trigger
-from hearsay.system_under_test import names
-from hearsay.system_under_test.names import MS, NodeId
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import Run, after, virtual_run
 
@@ -19,8 +17,8 @@ N0, N1 = NodeId("n0"), NodeId("n1")
 RESTART = Occurrence(Restarts, N0)
 
 
-def ms(count: int) -> names.Nanos:
-    return names.Nanos(count * MS)
+def ms(count: int) -> Nanos:
+    return Nanos(count * MS)
 
 
 def fault(at: int, lasts: int, when: Trigger | None = None, *, repeats: bool = False) -> FaultTime:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.planning import plan_faults
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import Opened
 from hearsay.judging.asked import checkers_of, with_promise
 from hearsay.judging.check_spec import CheckOptions, check_spec_of

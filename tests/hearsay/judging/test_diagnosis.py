@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
 from hearsay.checker.anomalies import headline_of, rule_broken_by
@@ -17,7 +18,7 @@ from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, replace_fields
+from hearsay.histories.op import replace_fields
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.stalls import MATCH

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.beginning import with_beginning
@@ -14,7 +15,7 @@ from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, replace_fields
+from hearsay.histories.op import replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CheckOptions, check_spec_of

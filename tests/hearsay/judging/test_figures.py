@@ -11,13 +11,14 @@ import pytest
 
 import hearsay
 from hearsay import BadInput, Figure, History, Workload
+from hearsay.base.names import Nanos
 from hearsay.checker.figures import FigureLimit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.judging.figures import figures_of
 from hearsay.report.text import figure_lines
 from hearsay.runs.options import RunOptions

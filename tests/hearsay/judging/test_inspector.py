@@ -6,16 +6,17 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import Nanos
 from hearsay.driver.planning import plan_faults
-from hearsay.errors import BadInput
+from hearsay.driver.system_file import prepare
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.systems.file import prepare
 from tests.hearsay.cli.hearsay import hearsay_here
 
 SYSTEM = """

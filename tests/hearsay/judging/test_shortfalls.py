@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Failed, Ok, Write
 from hearsay.histories.cluster.event import Completed, Event, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore

@@ -13,7 +13,7 @@ import hearsay
 from hearsay import Defaults, Invalid, Node, System
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.runs.store import RunDirectory
-from hearsay.systems.nodes import note_restart
+from hearsay.system_under_test.nodes.nodes import note_restart
 from tests.processes import ROOT
 
 

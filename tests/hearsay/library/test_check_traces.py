@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import hearsay
+from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import EVENTS_PER_LOOK
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.partial_trace import schema
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal import write_trace

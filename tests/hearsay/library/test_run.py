@@ -76,7 +76,7 @@ def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) ->
 
 SCRIPT = """
 from hearsay import System
-from hearsay.loading import name_of, naming
+from hearsay.base.loading import name_of, naming
 
 class Mine(System):
     connect = None

@@ -14,15 +14,16 @@ from typing import Any
 import pytest
 
 import hearsay
+from hearsay.base.errors import EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid
 from hearsay.driver.planning import live_options, plan_faults
-from hearsay.errors import EnvironmentFailure
-from hearsay.exit_codes import ExitCode
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.library import shrink
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.live.run import Incomplete

@@ -11,6 +11,8 @@ from typing import Any, cast
 import pytest
 
 from hearsay import Settling
+from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
@@ -18,7 +20,7 @@ from hearsay.histories.call import Call, Indeterminate, Ok, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked, Note, Opened, Settled
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
@@ -26,12 +28,9 @@ from hearsay.nemesis.fault import HealAll, Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test import names
-from hearsay.system_under_test.names import MS
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.systems.client import Done, OperationClient
-from hearsay.systems.guarded import QUESTION_MAX_S
-from hearsay.wall_clock import RunClock, monotonic_ns
+from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.user_code.client import Done, OperationClient
+from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.generators.base import Calls
 from tests.nemesis.fake_system import FakeSystem
 
@@ -65,10 +64,10 @@ class Unkillable(FakeSystem):
         super().__init__(count=1, leader="n0")
         self.hurry = asyncio.Event()
 
-    async def kill(self, *nodes: names.NodeId) -> None:
+    async def kill(self, *nodes: NodeId) -> None:
         raise ProcessFailed(f"{nodes[0]} is not running")
 
-    def acknowledged(self, node: names.NodeId, sent_ns: int) -> None:
+    def acknowledged(self, node: NodeId, sent_ns: int) -> None:
         pass
 
 
@@ -84,7 +83,7 @@ class System:
         del process, contact
         return Client(self._error)
 
-    def excuse(self, *nodes: names.NodeId) -> str:
+    def excuse(self, *nodes: NodeId) -> str:
         del nodes
         return ""
 
@@ -119,8 +118,8 @@ async def campaign(
         lambda _: Calls((Write("last", 1),)),
         [FaultTime(Nanos(0), Nanos(MS))],
     )
-    kill = Timed(at_ns=names.Nanos(0), duration_ns=names.Nanos(MS), fault=Kill(Leader()))
-    heal = Timed(at_ns=names.Nanos(MS), duration_ns=names.Nanos(0), fault=HealAll())
+    kill = Timed(at_ns=Nanos(0), duration_ns=Nanos(MS), fault=Kill(Leader()))
+    heal = Timed(at_ns=Nanos(MS), duration_ns=Nanos(0), fault=HealAll())
     with JournalWriter(path) as journal:
         live = LiveRun(
             driver=driver,

@@ -13,11 +13,14 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.wall_clock import RunClock, deadline_after, monotonic_ns
 from hearsay.histories.call import Write
 from hearsay.histories.journal import read_trace
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import (
     BumpClock,
     CrashAt,
@@ -42,13 +45,10 @@ from hearsay.nemesis.fault import (
     kind_of,
 )
 from hearsay.nemesis.inject import heal_all, inject, undo
+from hearsay.nemesis.machine import SlowToSync
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.control import Moment
-from hearsay.system_under_test.machine import SlowToSync
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
-from hearsay.wall_clock import RunClock, deadline_after, monotonic_ns
-from tests.hearsay.systems.supervisor.supervised import require_supervisor
+from tests.nemesis.supervisor.supervised import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
 

@@ -15,6 +15,8 @@ import pytest
 
 import hearsay
 from hearsay import Call, Controlled, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
+from hearsay.base.loop_errors import LoopErrors
+from hearsay.base.mistakes import UserCodeFailed
 from hearsay.campaign import jobs, work
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran
@@ -23,15 +25,13 @@ from hearsay.cli.failures import explain_failure
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live import run as live
 from hearsay.live.system import LiveSystem
-from hearsay.loop_errors import LoopErrors
-from hearsay.mistakes import UserCodeFailed
-from hearsay.nemesis.proxy.connection import Connection
+from hearsay.nemesis.links.proxy.connection import Connection
 from hearsay.runs.store import CAMPAIGNS
-from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
-from hearsay.systems import client, nodes
-from hearsay.systems.guarded import GuardedSystem
-from hearsay.systems.logs import LogWatch
+from hearsay.system_under_test.nodes import nodes, tree
+from hearsay.system_under_test.nodes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.nodes.logs import LogWatch
+from hearsay.system_under_test.user_code import client
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.workloads.generators.base import Stagger
 from tests.processes import TIMEOUT_S
 

@@ -7,6 +7,8 @@ from functools import partial
 
 import pytest
 
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
 from hearsay.driver.effects import Effect, Inject
@@ -15,13 +17,10 @@ from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, Note
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge_all
 from hearsay.judging.stalls import despite_stalls
 from hearsay.live.run_loop import BEAT_NS, RunLoop, stalled_ns
-from hearsay.system_under_test.names import MS, SECOND
-from hearsay.wall_clock import loop_deadline, pause
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import after, virtual_run
 

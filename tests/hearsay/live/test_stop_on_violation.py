@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models import shortcuts
@@ -14,7 +15,7 @@ from hearsay.checker.verdict import Invalid
 from hearsay.driver.driver import Phase
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.live.stop_on_violation import StopOnViolation, monitor_for

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
 from hearsay.checker.verdict import (
     Anomaly,
@@ -31,10 +32,9 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, replace_fields
+from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
-from hearsay.system_under_test.names import MS, SECOND
 from tests.checker.verdicts import valid
 from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of

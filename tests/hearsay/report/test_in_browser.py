@@ -11,15 +11,15 @@ from typing import Any, TypeAlias
 import pytest
 from playwright.sync_api import Browser, expect, sync_playwright
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, replace_fields
+from hearsay.histories.op import replace_fields
 from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import ReportData
 from hearsay.report.node_logs import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render
-from hearsay.system_under_test.names import SECOND
 from tests.checker.verdicts import valid
 from tests.hearsay.report.browser import Opened, launch, opened
 from tests.hearsay.report.hostile import hostile_report

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.base.names import Nanos
 from hearsay.checker.raft.life import ClusterLife, Point, cluster_life
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import pair
 from hearsay.report.life import NO_ROLE, life_of
 from hearsay.report.payload import TextTable, cluster_payload

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.stats import Counts, stats
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.op import FOREVER, Op
 from hearsay.report.measurements import (
     BUCKETS_MAX,
     FAILED,
@@ -19,7 +20,6 @@ from hearsay.report.measurements import (
     series_of,
     summary_rows,
 )
-from hearsay.system_under_test.names import SECOND
 from tests.hearsay.report.synthetic import synthetic_history
 from tests.ops import op_of
 

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.observation import LogSize
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.report.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
 
 

@@ -13,13 +13,14 @@ from html.parser import HTMLParser
 
 import pytest
 
+from hearsay.base.errors import ReportError
+from hearsay.base.names import Nanos
 from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid
-from hearsay.errors import ReportError
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.report.data import ReportData
 from hearsay.report.page import ANOMALIES_MAX, anomaly_views, headline, render
 from hearsay.report.payload import run_span

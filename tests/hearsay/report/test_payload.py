@@ -10,13 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import Nanos
 from hearsay.checker.raft.life import Boot, End
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import pair
 from hearsay.report import payload
 from hearsay.report.packing import pack

@@ -9,10 +9,10 @@ import msgspec
 import pytest
 from typer.main import get_command
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import app
 from hearsay.driver.planning import live_options
-from hearsay.errors import BadInput
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import check_options, clients_of, read_options, workload_of

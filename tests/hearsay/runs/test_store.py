@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.errors import BadInput, EnvironmentFailure
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import FREE_MIN, RunDirectory, RunStore

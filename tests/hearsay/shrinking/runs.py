@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import SECOND, Nanos
+from hearsay.base.names import Nanos as JournalTime
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.histories.op import Nanos as JournalTime
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.schedule import Timed
 from hearsay.shrinking.candidate import Candidate, Symptom
-from hearsay.system_under_test.names import SECOND, Nanos
 
 
 def step(at: float, lasts: float, fault: Fault) -> Timed:

@@ -9,6 +9,7 @@ from itertools import chain
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import (
@@ -21,14 +22,13 @@ from hearsay.nemesis.fault import (
     LossyLinks,
     OneWay,
 )
+from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, There
 from hearsay.nemesis.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Move, moves
 from hearsay.shrinking.simpler_steps import certain, simpler_faults
-from hearsay.system_under_test.conditions import Slow
-from hearsay.system_under_test.names import NodeId
 from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 

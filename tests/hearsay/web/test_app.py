@@ -12,11 +12,12 @@ import httpx
 import pytest
 from starlette.applications import Starlette
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.web.app import pages

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from hearsay.base.names import MS, SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.driver.planning import plan_faults
@@ -14,7 +15,6 @@ from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import CORRECT, Simulated, simulate
 from hearsay.nemesis.plan import Pace
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.names import MS, SECOND
 
 RESTLESS: Final = Pace(
     first_ns=SECOND,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
@@ -14,7 +15,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Put,
     Term,
 )
-from hearsay.system_under_test.names import NodeId
 
 
 def at(term: int, index: int) -> Position:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, TypeVar
 
-from hearsay.seeds import derive
-from hearsay.system_under_test.conditions import Cut
-from hearsay.system_under_test.control import Link
+from hearsay.base.names import MS, NodeId
+from hearsay.base.seeds import derive
+from hearsay.nemesis.effects import Link
+from hearsay.nemesis.links.conditions import Cut
 from hearsay.system_under_test.gossip_raft.core.messages import Body, Message, PutEntries
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -18,7 +19,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from hearsay.system_under_test.names import MS, NodeId
 
 Result = TypeVar("Result")
 

@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
-from hearsay.system_under_test.names import MS, SECOND
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
     BACKLOG_INTERVALS_MAX,

@@ -6,9 +6,8 @@ import random
 
 import pytest
 
+from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import Call, Failed, Outcome
-from hearsay.histories.op import Nanos
-from hearsay.system_under_test.names import MS
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.draws import redrawn

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
-from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Pending
 from hearsay.workloads.generators.final_reads import LATEST, ROUNDS_MAX, read_all, sample_order
 

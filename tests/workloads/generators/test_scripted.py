@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
-from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Invoke, Pending
 from hearsay.workloads.generators.scripted import Scripted, ScriptedCall, script_of
 

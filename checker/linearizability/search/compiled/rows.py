@@ -5,7 +5,7 @@ are collected in the *pool*, ``Memory.pool``. The numbered pruning rules are lis
 ``kernel.py``.
 
 Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
-and tests work around that (``hearsay/kernel_cache.py``).  In any other program, touch ``kernel.py``
+and tests work around that (``hearsay/base/kernel_cache.py``).  In any other program, touch ``kernel.py``
 after a change in this file.
 """
 

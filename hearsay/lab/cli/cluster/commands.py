@@ -9,7 +9,7 @@ import typer
 
 from hearsay.cli.completion import complete_bug
 from hearsay.cli.options import JsonOption
-from hearsay.system_table import BUILT_IN, check_nodes
+from hearsay.runs.system_table import BUILT_IN, check_nodes
 
 app = typer.Typer(help="Run a cluster by hand.", rich_markup_mode=None)
 

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     Configuration,
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.nodes.errors import LiveError
 
 
 def known_cluster(configuration: Path | None, data: Path) -> Configuration:

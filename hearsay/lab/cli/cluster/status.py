@@ -14,10 +14,11 @@ import msgspec
 from rich.live import Live
 from rich.table import Table
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import NodeId
 from hearsay.cli.streams import is_unread
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 from hearsay.lab.cli.cluster.known import known_cluster
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
@@ -29,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     NotConnected,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.names import NodeId
 
 ASK_TIMEOUT_S: Final = 1.0
 WATCH_INTERVAL_S: Final = 0.5

@@ -9,14 +9,15 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import replace_file, writing
+from hearsay.base.names import NodeId
+from hearsay.base.operating_system import require_linux
 from hearsay.cli.terminal import Terminal
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
-from hearsay.files import replace_file, writing
 from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster
 from hearsay.lab.cli.cluster.status import has_held_an_election
-from hearsay.limits import not_a_bug
-from hearsay.operating_system import require_linux
+from hearsay.runs.limits import not_a_bug
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
@@ -31,9 +32,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.child import Death
+from hearsay.system_under_test.nodes.ports import ReservedPort
 
 
 def up(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats
 from hearsay.system_under_test.gossip_raft.core.gossip.round_trips import RoundTrips
 from hearsay.system_under_test.gossip_raft.core.gossip.shared_map import SharedMap
@@ -22,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId, Term
-from hearsay.system_under_test.names import Nanos, NodeId
 
 STRANGERS_MAX: Final = 32
 """The maximum number of strangers (nodes that are not members) that a node remembers."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.system_under_test.names import Nanos, NodeId
+from hearsay.base.names import Nanos, NodeId
 
 
 class RoundTrips:

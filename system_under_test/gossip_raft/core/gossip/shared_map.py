@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     PEER_REPLIES,
     Digest,
@@ -13,7 +14,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId
-from hearsay.system_under_test.names import NodeId
 
 Version: TypeAlias = GossipRecord | Digest
 """A gossip record or its digest. Either one identifies a version of the record."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Suspicion:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     with_learner,
@@ -30,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     SetMembership,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
@@ -13,7 +14,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Elections:

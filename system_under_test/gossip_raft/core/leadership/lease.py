@@ -7,10 +7,10 @@ its own clock.
 
 from __future__ import annotations
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Lease:

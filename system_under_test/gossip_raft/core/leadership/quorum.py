@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
 from hearsay.system_under_test.gossip_raft.core.types import Term
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Quorum:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.lease import Lease
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -17,7 +18,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, Executed, RequestId
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 @dataclass(slots=True)

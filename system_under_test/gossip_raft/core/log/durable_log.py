@@ -19,6 +19,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TypeAlias, assert_never
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
@@ -29,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Position,
 )
-from hearsay.system_under_test.names import NodeId
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import (
     Entry,
@@ -12,7 +13,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Membership,
     SetMembership,
 )
-from hearsay.system_under_test.names import NodeId
 
 BEGINNING: Final = LogIndex(0)
 

@@ -15,11 +15,11 @@ From then on the node votes only in terms above its current one.
 
 from __future__ import annotations
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex
-from hearsay.system_under_test.names import NodeId
 
 
 class Recovery:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster.trace import UNSTAMPED, PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.config import Shape
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
@@ -40,7 +41,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Pull(NamedTuple):

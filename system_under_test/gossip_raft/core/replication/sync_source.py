@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Position
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from msgspec import structs
 
+from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands, operations_of
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
@@ -15,7 +16,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
-from hearsay.system_under_test.names import Nanos
 
 
 def after_waiting(message: Message, waited: int) -> Message:

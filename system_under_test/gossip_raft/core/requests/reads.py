@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.lease import Lease
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
@@ -25,7 +26,6 @@ from hearsay.system_under_test.gossip_raft.core.requests.admission import (
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import Entry, LogIndex, RequestId
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 @dataclass(slots=True)

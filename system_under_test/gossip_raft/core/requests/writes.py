@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, Answered
 from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -31,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.names import Nanos
 
 
 @dataclass(frozen=True, slots=True)

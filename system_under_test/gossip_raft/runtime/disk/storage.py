@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     Owner,
     Recovered,
@@ -49,7 +50,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     NoSpace,
     StorageError,
 )
-from hearsay.system_under_test.names import Nanos
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
 CROWDED_MAX: Final = Nanos(1_000_000)

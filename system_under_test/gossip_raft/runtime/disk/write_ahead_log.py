@@ -17,6 +17,7 @@ from typing import Final, assert_never
 
 from google.protobuf.message import DecodeError
 
+from hearsay.base.names import NodeId
 from hearsay.protos.generated import write_ahead_log_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.log import durable_log
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
@@ -46,7 +47,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     require,
     unset,
 )
-from hearsay.system_under_test.names import NodeId
 
 VERSION: Final = 1
 _HEADER: Final = struct.Struct("<II")

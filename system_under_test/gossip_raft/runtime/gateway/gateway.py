@@ -37,6 +37,8 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import Response
 from starlette.routing import Route
 
+from hearsay.base.names import Nanos, NodeId
+from hearsay.base.own_pages import OwnPagesOnly
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     ATTEMPT_TIMEOUT,
     CallAnswered,
@@ -91,16 +93,9 @@ from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_pr
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, SessionRunner
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GATEWAY, Server, start_server
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.own_pages import OwnPagesOnly
-from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.processes.own import (
-    PARENT_HELP,
-    die_with_parent,
-    fail,
-    say_ready,
-)
-from hearsay.system_under_test.processes.signals import on_termination
+from hearsay.system_under_test.nodes.errors import ChildExitCode, LiveError
+from hearsay.system_under_test.nodes.own import PARENT_HELP, die_with_parent, fail, say_ready
+from hearsay.system_under_test.nodes.signals import on_termination
 
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
 LOG_PAGE: Final = 1000

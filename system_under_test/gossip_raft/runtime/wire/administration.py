@@ -7,6 +7,7 @@ import itertools
 from collections.abc import Mapping
 from typing import Final, Self
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Administration,
     Body,
@@ -22,7 +23,6 @@ from hearsay.system_under_test.gossip_raft.core.types import Membership, Request
 from hearsay.system_under_test.gossip_raft.runtime.clock import pause
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.names import Nanos, NodeId
 
 NAME: Final = "administrator"
 LOOK_TIMEOUT_S: Final = 0.5

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias, assert_never
 import grpc.aio
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     CallAnswered,
@@ -38,7 +39,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoA
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import MESSAGE_BYTES_MAX, Peer
-from hearsay.system_under_test.names import Nanos, NodeId
 
 CONNECT_TIMEOUT_S: Final = 0.5
 SEND_MARGIN: Final = Nanos(20_000_000)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias, assert_never
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.messages import (
     HEARTBEAT,
@@ -85,7 +86,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     require_few,
     unset,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 WireRequest: TypeAlias = (
     wire.HeartbeatRequest

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -23,7 +24,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     require,
     unset,
 )
-from hearsay.system_under_test.names import NodeId
 
 
 def encode_administration(body: Administration) -> wire.AdministerRequest:

@@ -11,6 +11,7 @@ from typing import TypeAlias, assert_never
 
 from google.protobuf.message import Message as Wire
 
+from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, SnapshotChunk
@@ -44,7 +45,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Value,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
-from hearsay.system_under_test.names import NodeId
 
 MicroOperation: TypeAlias = Get | Put | Append
 

@@ -17,6 +17,7 @@ from typing import Final
 import grpc
 import grpc.aio
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
@@ -40,7 +41,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
     parse_reply,
     start_server,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 IN_FLIGHT_MAX: Final = 64
 """Limit of calls under way to one address; further messages are dropped immediately."""

@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec import structs
 
+from hearsay.base.names import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import Message, NotLeader, ReadKeys
-from hearsay.system_under_test.names import MS, Nanos
 
 REMEMBERED_NS: Final = Nanos(50 * MS)
 

@@ -18,10 +18,10 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import read_spec
 from hearsay.cli.init_ci import files
 from hearsay.cli.init_ci.files import write_night
-from hearsay.errors import BadInput
 
 SYSTEM = "from hearsay import System\nsystem = other = System()\n"
 WORKFLOW = ".github/workflows/hearsay.yml"

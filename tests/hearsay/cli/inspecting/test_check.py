@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.judging.judge import judge
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import python

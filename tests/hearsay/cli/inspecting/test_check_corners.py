@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.exit_codes import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.hearsay.cli.hearsay import hearsay_here
 
 

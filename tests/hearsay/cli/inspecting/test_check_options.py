@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from typer.main import get_command
 
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.inspecting.check import OPTIONS_FOR_RUNS
 from hearsay.cli.main import app
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
 
 FOR_FILES = {
     "--model": "register",

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.runs import moment
-from hearsay.errors import BadInput
 from hearsay.runs.index import FILE_NAME
 from hearsay.runs.options import RunOptions
 from tests.checker.verdicts import valid

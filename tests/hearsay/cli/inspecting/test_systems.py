@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.systems import about, copy_system, file_of, show_systems, write_start
-from hearsay.errors import BadInput
-from hearsay.system_table import SYSTEMS
-from hearsay.systems.file import load_system
+from hearsay.driver.system_file import load_system
+from hearsay.runs.system_table import SYSTEMS
 
 
 def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture[str]) -> None:

@@ -7,9 +7,10 @@ import io
 import pytest
 from rich.console import Console
 
+from hearsay.base.names import Nanos
 from hearsay.cli.running.progress import StatusLine
 from hearsay.driver.driver import Phase
-from hearsay.histories.op import FOREVER, Nanos
+from hearsay.histories.op import FOREVER
 from hearsay.runs.options import RunOptions
 
 SECOND = 10**9

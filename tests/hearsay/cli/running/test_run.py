@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
 from hearsay.driver.planning import live_options
-from hearsay.exit_codes import ExitCode
 from hearsay.library import run as library
 from hearsay.live.run import Incomplete
 from hearsay.runs.store import RunDirectory, RunStore

@@ -10,7 +10,7 @@ from typing import Final
 
 import pytest
 
-from hearsay.exit_codes import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.lab.simulated.run import read_plan
 from hearsay.runs.store import RunStore
 from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here

@@ -14,14 +14,14 @@ from typing import Any
 import grpc.aio
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.lab.cluster.calls import ExchangeCalls
-from hearsay.nemesis.proxy.control import ProxyLayer
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.links.conditions import Condition, Lossy, RpcFault, RpcFaultKind
+from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.protos.generated import gossip_raft_pb2 as wire
-from hearsay.system_under_test.conditions import Condition, Lossy, RpcFault, RpcFaultKind
-from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
-from hearsay.system_under_test.names import Nanos
 
 THERE, BACK = Link(CLIENTS, "n"), Link("n", CLIENTS)
 DEADLINE_S = 20.0

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from msgspec import structs
 
+from hearsay.base.names import NodeId
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.history import History
 from hearsay.lab.cluster.client_log import Attempt, ClientLog, by_operation, read_attempts
@@ -18,7 +19,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
 )
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, RequestId
-from hearsay.system_under_test.names import NodeId
 from tests.ops import op_of
 
 QUESTION = Message(

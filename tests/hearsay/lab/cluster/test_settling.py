@@ -7,6 +7,7 @@ from collections.abc import Iterable
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.histories import op
@@ -25,7 +26,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.names import SECOND, Nanos, NodeId
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.records import at, record
 

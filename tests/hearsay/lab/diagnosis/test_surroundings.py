@@ -7,6 +7,7 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -18,7 +19,6 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.op import SECOND, Nanos
 from hearsay.judging.faults_around import faults_of
 from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
 from tests.checker.raft.scripts import booted

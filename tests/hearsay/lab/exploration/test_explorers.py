@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.errors import BadInput
 from hearsay.lab.exploration.explorers import explorer_of, with_priorities
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import read_plan, simulate

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import PPM
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
@@ -13,7 +14,6 @@ from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.fault import kind_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
-from hearsay.system_under_test.names import PPM
 from tests.sampling import deep_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 

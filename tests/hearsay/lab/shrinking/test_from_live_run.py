@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.errors import BadInput
-from hearsay.exit_codes import ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos
 from hearsay.histories.cluster.event import Invoked, Opened
 from hearsay.histories.journal import JournalWriter, read_journal
-from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore

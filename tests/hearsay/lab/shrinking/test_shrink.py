@@ -9,13 +9,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
-from hearsay.errors import BadInput
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
-from hearsay.histories.op import Nanos
 from hearsay.lab.shrinking.regression import (
     encode,
     pytest_file,
@@ -45,16 +45,14 @@ from hearsay.lab.shrinking.simpler_plans import (
 from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
 from hearsay.nemesis.fault import Isolate, Kill, Pause
 from hearsay.nemesis.faults.network import DropReplies
+from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named, There
 from hearsay.nemesis.trigger import Leads, Restarts
 from hearsay.runs.options import RunOptions
 from hearsay.shrinking.simpler_steps import simpler_faults, without_triggers
-from hearsay.system_under_test import names
-from hearsay.system_under_test.conditions import Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.system_under_test.names import MS, SECOND, NodeId
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
 from tests.zoo.command import SHRUNK
@@ -117,7 +115,7 @@ def call(at_ms: int, worker: int, what: Read | Write | CompareAndSet) -> Scripte
 
 
 def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> Timed:
-    return Timed(at_ns=names.Nanos(at_ms * MS), duration_ns=names.Nanos(lasts_ms * MS), fault=what)
+    return Timed(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
 
 
 @pytest.mark.deep
@@ -137,9 +135,9 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
 
 def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -> None:
     first = fault(2_000, 1_500, Kill(Leader()))
-    triggers = Leads(), Restarts(after_ns=names.Nanos(50 * MS)), Restarts(count=9)
+    triggers = Leads(), Restarts(after_ns=Nanos(50 * MS)), Restarts(count=9)
     waiting = [replace(first, fault=Pause(There()), when=when) for when in triggers]
-    waiting[0] = replace(waiting[0], fault=Isolate(There()), duration_ns=names.Nanos(MS))
+    waiting[0] = replace(waiting[0], fault=Isolate(There()), duration_ns=Nanos(MS))
     options = RunOptions(seed=1, time_s=5.0, rate_hz=5.0)
     plan = Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=3))
     events = simulate(with_faults(plan, (first, *waiting))).events
@@ -276,7 +274,7 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
 
 def test_a_fault_keeps_its_manner() -> None:
     seldom = DropReplies(All(), probability=0.1)
-    slowed = Isolate(Leader(), how=Slow(names.Nanos(5)))
+    slowed = Isolate(Leader(), how=Slow(Nanos(5)))
     assert [*simpler_faults(seldom), *simpler_faults(slowed)] == []
 
 

@@ -7,12 +7,14 @@ from typing import ClassVar, Final
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
+from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.seeds import derive
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.monitor import RaftMonitor
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, Indeterminate
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair
 from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.requests import outcome_of, request_of
@@ -21,13 +23,11 @@ from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
-from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.core.client_session import Ending, SessionTimeouts
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from hearsay.system_under_test.names import MS, NodeId
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.histories.strategies import calls
 from tests.system_under_test.gossip_raft.watched import done

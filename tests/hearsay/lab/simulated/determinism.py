@@ -13,12 +13,12 @@ import time
 from collections.abc import Iterator
 from hashlib import blake2b
 
+from hearsay.base.names import Nanos
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Simulated, simulate
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.names import Nanos
 
 SEEDS = 2
 

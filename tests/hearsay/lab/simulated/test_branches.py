@@ -6,13 +6,13 @@ from typing import Final
 
 import pytest
 
+from hearsay.base.names import SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Simulated, branch, simulate
-from hearsay.system_under_test.names import SECOND
 from tests.hearsay.lab.simulated.determinism import lines
 
 MOMENT: Final = 3 * SECOND

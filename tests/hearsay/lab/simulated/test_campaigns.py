@@ -13,6 +13,7 @@ from typing import Final
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Ok
@@ -22,7 +23,6 @@ from hearsay.lab.simulated.run import Simulated
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.names import Nanos
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 from tests.system_under_test.gossip_raft.watched import QUICK

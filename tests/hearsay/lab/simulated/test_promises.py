@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.names import MS
 from hearsay.lab.simulated.promises import ROUNDS_MIN, promises_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.system_under_test.names import MS
 
 
 def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> float:

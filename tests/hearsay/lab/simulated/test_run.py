@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.errors import BadInput
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import CALLS_WANTED, draw_plan

@@ -10,6 +10,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     CallAnswered,
@@ -49,7 +50,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Put,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 NODES = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 TIMEOUTS = SessionTimeouts(

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
-from hearsay.system_under_test.names import NodeId
 
 MEMBERS = (NodeId("n0"), NodeId("n1"))
 

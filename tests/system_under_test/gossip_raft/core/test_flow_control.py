@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -44,7 +45,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
     Txn,
 )
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import drain
 from tests.system_under_test.gossip_raft.watched import WatchedCluster
 

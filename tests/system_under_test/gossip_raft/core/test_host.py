@@ -8,6 +8,7 @@ from collections.abc import Callable
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster import trace
 from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
@@ -25,7 +26,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.host import INBOX_BYTES_MAX, Host
-from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Ports:

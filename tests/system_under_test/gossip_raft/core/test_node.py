@@ -11,6 +11,7 @@ import random
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster.trace import UNSTAMPED, PositionTold, VoteTold
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import STRANGERS_MAX
@@ -48,7 +49,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import drain, record
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))

@@ -13,6 +13,7 @@ import random
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
@@ -57,7 +58,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import at, drain, record
 
 N0, N1, N2 = MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))

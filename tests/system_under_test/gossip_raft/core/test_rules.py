@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     GossipRecord,
@@ -30,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.system_under_test.gossip_raft import records
 from tests.system_under_test.gossip_raft.records import at
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -23,7 +24,6 @@ from hearsay.system_under_test.gossip_raft.mutants import durability
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
-from hearsay.system_under_test.names import NodeId
 from tests.system_under_test.gossip_raft.records import entry
 
 VOTED = HardState(term=Term(2), vote=NodeId("n1"))

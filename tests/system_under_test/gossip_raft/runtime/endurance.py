@@ -18,18 +18,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import RunClock, deadline_after, pause
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Verdict
-from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.journal import read_trace
-from hearsay.runs.verdict_file import sentence
+from hearsay.runs.verdict_file import of_verdict, sentence
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.wall_clock import RunClock, deadline_after, pause
+from hearsay.system_under_test.nodes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
 CLIENTS = 16

@@ -9,12 +9,12 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import JsonLines
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
-from hearsay.system_under_test.names import NodeId
 
 NOBODY = "127.0.0.1:1"
 

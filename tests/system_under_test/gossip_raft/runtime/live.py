@@ -11,6 +11,7 @@ from types import MappingProxyType
 
 import msgspec
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Verdict
@@ -42,10 +43,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.errors import LiveError
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.child import Death
+from hearsay.system_under_test.nodes.errors import LiveError
+from hearsay.system_under_test.nodes.ports import ReservedPort
 
 TIMING = {
     "election_timeout_min_ms": 400,

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, Shape
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     load_configuration,
     parse_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.names import NodeId
 
 FILE = Path("cluster-configuration.json")
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
@@ -25,8 +26,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, N
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
     PATIENCE,
     TIMING,

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -29,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.runtime.disk import storage as storag
 from hearsay.system_under_test.gossip_raft.runtime.disk.files import Files
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, StorageError
-from hearsay.system_under_test.names import NodeId
 from tests.system_under_test.gossip_raft.runtime.failing_files import (
     Crash,
     CrashingFiles,

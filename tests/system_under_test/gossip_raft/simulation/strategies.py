@@ -11,11 +11,11 @@ from collections.abc import Mapping
 
 from hypothesis import strategies as st
 
+from hearsay.base.names import MS
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.system_under_test.names import MS
 
 
 def node_settings() -> st.SearchStrategy[Mapping[str, int | str | None]]:

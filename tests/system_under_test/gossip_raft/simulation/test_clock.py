@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
+from hearsay.base.names import SECOND, Nanos
+from hearsay.nemesis.machine import Bumped, Drifting, Skewed, Strobing
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock, Wake
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.machine import Bumped, Drifting, Skewed, Strobing
-from hearsay.system_under_test.names import SECOND, Nanos
 
 
 def test_a_drifting_clock_gains_what_it_was_told() -> None:

@@ -8,12 +8,12 @@ from types import MappingProxyType
 
 import pytest
 
+from hearsay.base.names import SECOND, NodeId
 from hearsay.nemesis.fault import Fault, Isolate, Kill, RemoveNode, TransferLeadership
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from hearsay.system_under_test.names import SECOND, NodeId
 from tests.system_under_test.gossip_raft.watched import done
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import random
 
-from hearsay.system_under_test.conditions import (
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.links.conditions import (
     Crowded,
     HalfOpen,
     Refusing,
@@ -12,7 +14,6 @@ from hearsay.system_under_test.conditions import (
     RpcFaultKind,
     SlowClose,
 )
-from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -23,7 +24,6 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from hearsay.system_under_test.names import MS, SECOND, Nanos
 from tests.system_under_test.gossip_raft.watched import done
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)

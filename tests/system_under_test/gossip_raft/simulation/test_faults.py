@@ -6,6 +6,8 @@ import random
 
 import pytest
 
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import (
     BumpClock,
     CrashAt,
@@ -31,10 +33,8 @@ from hearsay.nemesis.fault import (
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, Follower, Leader, Named
-from hearsay.system_under_test.control import Moment
 from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, Results, Unavailable
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 from tests.system_under_test.gossip_raft.watched import WatchedCluster, done
 
 N0 = NodeId("n0")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -34,7 +35,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 NODES = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 NAME = ClientId("p0")

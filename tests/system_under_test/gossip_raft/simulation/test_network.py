@@ -10,7 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.system_under_test.conditions import (
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
     Cut,
@@ -25,7 +27,6 @@ from hearsay.system_under_test.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.core.messages import (
     HEARTBEAT,
     HEARTBEAT_REPLY,
@@ -50,7 +51,6 @@ from hearsay.system_under_test.gossip_raft.simulation.network import (
     SimulatedNetwork,
 )
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 A, B = NodeId("a"), NodeId("b")
 AB, BA = Link("a", "b"), Link("b", "a")

@@ -6,6 +6,8 @@ import random
 
 import pytest
 
+from hearsay.base.names import SECOND, NodeId
+from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
@@ -21,8 +23,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.ports import SyncFailed
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions, SimulatedDisk
-from hearsay.system_under_test.machine import DiskCondition, FailingSync, Full, ReadOnly
-from hearsay.system_under_test.names import SECOND, NodeId
 
 HARD = HardState(Incarnation(1), Term(1))
 

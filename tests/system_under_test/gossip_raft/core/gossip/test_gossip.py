@@ -9,6 +9,7 @@ from collections import Counter
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Heartbeat,
     PullEntries,
@@ -18,7 +19,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
-from hearsay.system_under_test.names import Nanos
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.watched import (
     ELECTION_MAX_MS,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import random
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import Suspicion
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
-from hearsay.system_under_test.names import Nanos, NodeId
 
 MEMBERS = N0, N1, N2, N3, N4 = tuple(NodeId(f"n{number}") for number in range(5))
 PATIENCE, TIMEOUT = 10 * 100, 500

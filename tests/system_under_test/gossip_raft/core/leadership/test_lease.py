@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import MS, PPM, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
@@ -33,7 +34,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.names import MS, PPM, Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import drain, record
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))

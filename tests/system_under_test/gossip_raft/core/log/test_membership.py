@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     Memberships,
     outsiders,
@@ -28,7 +29,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     SetMembership,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import at, record
 
 A, B, C, D = (NodeId(name) for name in "abcd")

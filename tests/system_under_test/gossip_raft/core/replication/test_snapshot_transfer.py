@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import SnapshotChunk
 from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import (
@@ -24,7 +25,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 N0, N1 = NodeId("n0"), NodeId("n1")
 

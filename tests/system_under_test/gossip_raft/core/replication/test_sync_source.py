@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
     Chains,
@@ -19,7 +20,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Position,
     Term,
 )
-from hearsay.system_under_test.names import MS, Nanos, NodeId
 from tests.system_under_test.gossip_raft import records
 
 LEADER = NodeId("n0")

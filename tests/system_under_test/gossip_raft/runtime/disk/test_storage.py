@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import DurableState, HardState, Term
@@ -20,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     DataDirectoryInUse,
     StorageError,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.system_under_test.gossip_raft.records import entry
 
 OWNER = Owner("test", NodeId("n0"))

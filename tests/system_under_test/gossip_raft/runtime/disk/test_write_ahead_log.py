@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -24,7 +25,6 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     recover,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog
-from hearsay.system_under_test.names import NodeId
 
 FILE = Path("wal.log")
 OWNER = Owner("test", NodeId("n0"))

@@ -6,6 +6,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import SessionTimeouts
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
 from hearsay.system_under_test.gossip_raft.core.messages import LogEntries, ReadLog
@@ -26,9 +27,8 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
     RawObjects,
     parse_objects,
 )
-from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.child import Death
+from hearsay.system_under_test.nodes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 

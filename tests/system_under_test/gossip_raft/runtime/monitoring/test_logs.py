@@ -8,10 +8,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.names import NodeId
 from tests.system_under_test.gossip_raft.runtime.in_process import NodeInProcess, node_in_process
 
 N0 = NodeId("n0")

@@ -11,6 +11,7 @@ import grpc
 import pytest
 from msgspec import structs
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -48,8 +49,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
-from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.nodes.ports import ReservedPort
 
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))

@@ -7,6 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import structs
 
+from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
@@ -30,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage
-from hearsay.system_under_test.names import NodeId
 from tests.system_under_test.gossip_raft.records import record
 from tests.system_under_test.gossip_raft.runtime.messages import BODIES, commands, messages
 

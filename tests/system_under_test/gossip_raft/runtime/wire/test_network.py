@@ -11,9 +11,10 @@ import pytest
 import pytest_asyncio
 from msgspec import structs
 
-from hearsay.nemesis.proxy.control import ProxyLayer
-from hearsay.system_under_test.conditions import Cut
-from hearsay.system_under_test.control import Link
+from hearsay.base.names import Nanos, NodeId
+from hearsay.nemesis.effects import Link
+from hearsay.nemesis.links.conditions import Cut
+from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
@@ -47,7 +48,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
     Peer,
     start_server,
 )
-from hearsay.system_under_test.names import Nanos, NodeId
 
 TIMEOUT = Nanos(3_000_000_000)
 """A time-out that outlasts any stall of a busy machine. Only tests of deadlines wait it out."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -16,7 +17,6 @@ from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId
 from hearsay.system_under_test.gossip_raft.runtime.wire import redirects
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import REMEMBERED_NS, Redirects
-from hearsay.system_under_test.names import Nanos, NodeId
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
     N0,
     PATIENCE,

@@ -1,0 +1,86 @@
+"""Read durations as people write them: "30s", "5m", "1h30m", "250 ms".
+
+This module is pure: it does no input or output.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from fractions import Fraction
+from typing import Final, Literal, TypeAlias
+
+from hearsay.base.errors import BadInput
+
+Unit: TypeAlias = Literal["s", "ms"]
+"""The unit in which an option keeps its value."""
+
+_SECOND: Final = 10**9
+_NANOSECONDS: Final = {
+    "d": 86_400 * _SECOND,
+    "h": 3_600 * _SECOND,
+    "min": 60 * _SECOND,
+    "ms": 1_000_000,
+    "m": 60 * _SECOND,
+    "s": _SECOND,
+    "us": 1_000,
+    "ns": 1,
+}
+_PART: Final = re.compile(
+    rf"([0-9]{{1,40}}(?:\.[0-9]{{1,40}})?|\.[0-9]{{1,40}}) ?({'|'.join(_NANOSECONDS)}) ?"
+)
+_PARTS: Final = re.compile(rf"[+-]?(?:{_PART.pattern}){{1,7}}")
+_NAMES: Final = {"s": "seconds", "ms": "milliseconds"}
+
+
+def parse_duration(value: object, unit: Unit = "s") -> float:
+    """Return a duration in ``unit``.  A bare number means seconds.
+
+    If ``unit`` is "ms", a bare number is refused: nobody could tell which unit was meant.
+
+    Raises:
+        BadInput: The value is no duration, or a negative one.  The message does not name the option
+            or field; the caller adds that.
+    """
+    if isinstance(value, str) and (time := nanoseconds_in(value)) is not None:
+        number = float(time / _NANOSECONDS[unit])
+    else:
+        number = _number(value)
+        if unit == "ms" and 0 <= number < math.inf:
+            raise BadInput(f"{number:g} needs a unit: write {number:g}ms or {number:g}s")
+    if not math.isfinite(number):
+        forms = "30s, 5m, 1h30m or 250ms" + (", or as a number of seconds" if unit == "s" else "")
+        raise BadInput(f"{value!r} is not a duration; write it like {forms}")
+    if number < 0:
+        raise BadInput(f"{value} is negative, but a duration cannot be")
+    return number
+
+
+def whole_duration(value: object, unit: Unit) -> int:
+    """Return ``parse_duration(value, unit)``, but refuse a fraction of the unit, too."""
+    number = parse_duration(value, unit)
+    if not number.is_integer():
+        raise BadInput(f"{value} is not a whole number of {_NAMES[unit]}")
+    return int(number)
+
+
+def nanoseconds_in(text: str) -> Fraction | None:
+    """Return the length of a duration that names its units and may have a sign; else ``None``."""
+    if not _PARTS.fullmatch(text):
+        return None
+    parts = [(Fraction(count), _NANOSECONDS[unit]) for count, unit in _PART.findall(text)]
+    sizes = [size for _, size in parts]
+    if sizes != sorted(set(sizes), reverse=True):  # "5s5m" and "1m1m" are slips.
+        return None
+    total = sum((count * size for count, size in parts), Fraction())
+    return -total if text.startswith("-") else total
+
+
+def _number(value: object) -> float:
+    """Return ``value`` as a float; NaN if it is no number."""
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
+        return math.nan
+    try:
+        return float(value)
+    except (ValueError, OverflowError):
+        return math.nan

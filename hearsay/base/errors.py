@@ -1,0 +1,38 @@
+"""Errors that the harness raises.  Each class sets the exit code of the failing command."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from hearsay.base.exit_codes import ExitCode
+
+
+class HearsayError(Exception):
+    """The base class of Hearsay's errors, except ``HistoryError``.  Its text is one line."""
+
+    exit_code: ClassVar[ExitCode] = ExitCode.ENVIRONMENT
+
+
+class BadInput(HearsayError):
+    """The user asked for something impossible.  The text names the option or file, and says why."""
+
+    exit_code = ExitCode.BAD_INPUT
+
+
+class EnvironmentFailure(HearsayError):
+    """A port, a disk or a process was not available; the system under test is not to blame."""
+
+    exit_code = ExitCode.ENVIRONMENT
+
+
+class ReportError(HearsayError):
+    """The report could not be written.  The verdict of the run stands nevertheless."""
+
+
+class WrongField(ValueError):
+    """A field of a fault, a trigger or a condition has an impossible value."""
+
+    def __init__(self, field: str, problem: str) -> None:
+        super().__init__(f"{field}: {problem}")
+        self.field = field
+        self.problem = problem

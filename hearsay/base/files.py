@@ -1,0 +1,60 @@
+"""Read and write the harness's files, with errors that name the file."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from threading import get_ident
+from typing import TypeVar
+
+import msgspec
+
+from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+
+Value = TypeVar("Value")
+
+
+@contextmanager
+def writing(path: Path, failure: type[HearsayError] = EnvironmentFailure) -> Iterator[None]:
+    """Convert an ``OSError`` to the exception class ``failure``, naming ``path``."""
+    try:
+        yield
+    except OSError as error:
+        raise failure(f"{path}: {error.strerror}") from error
+
+
+def replace_file(path: Path, data: bytes) -> None:
+    """Write a file atomically.  If ``path`` is a link, replace the link and leave its target alone.
+
+    Raises:
+        OSError: The file cannot be written; an older one is then unchanged.
+    """
+    temporary = path.with_name(f".hearsay.{os.getpid()}.{get_ident()}")
+    try:
+        temporary.unlink(missing_ok=True)
+        temporary.write_bytes(data)
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)
+
+
+def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> Value:
+    """Decode a JSON file as the type ``kind``.
+
+    Raises ``BadInput`` if the file is missing or malformed, or if its ``schema_version`` is above
+    ``version_max``.
+    """
+    try:
+        value = msgspec.json.decode(path.read_bytes(), type=kind)
+    except OSError as error:
+        raise BadInput(f"{path}: {error.strerror}") from error
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise BadInput(f"{path}: {error}") from error
+    if version_max is not None and (version := getattr(value, "schema_version", 0)) > version_max:
+        raise BadInput(
+            f"{path}: a newer version of hearsay wrote this file (schema_version {version});"
+            " update hearsay to read it"
+        )
+    return value

@@ -1,0 +1,154 @@
+"""Load what a user names as ``file.py``, ``file.py:NAME`` or ``package.module:NAME``."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import linecache
+import re
+import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from inspect import currentframe
+from os import PathLike, fspath
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final, TypeVar
+
+from hearsay.base.errors import BadInput
+from hearsay.base.mistakes import Raised, in_time
+
+Kind = TypeVar("Kind")
+
+IMPORT_MAX_S: Final = 30.0
+
+_NAMED: Final[ContextVar[dict[str, object]]] = ContextVar("named")
+"""The objects that a Python program has handed in, by the texts that ``name_of`` gave them."""
+
+
+def names_code(text: str) -> bool:
+    """Return whether ``text`` names a file or a module, and not something of Hearsay's stock."""
+    return ":" in text or text.endswith(".py")
+
+
+def load(where: str, kind: type[Kind], option: str) -> Kind:
+    """Return the object of this ``kind`` that ``where`` names.  This runs the user's code.
+
+    NAME may be an instance, or a class that needs no arguments. It defaults to the name of
+    ``kind`` in lower case: ``system``, ``model``. Messages begin with ``option``: "--model".
+
+    Raises:
+        BadInput: There is no such file, module or name, it is of another kind, or the code fails.
+    """
+    if (handed_in := _NAMED.get({}).get(where)) is not None and isinstance(handed_in, kind):
+        return handed_in
+    place, colon, name = where.rpartition(":")
+    if not colon:
+        place, name = where, kind.__name__.lower()
+    try:
+        found = getattr(in_time(_imported, place, seconds=IMPORT_MAX_S), name, None)
+        if isinstance(found, type) and issubclass(found, kind):
+            found = in_time(found, seconds=IMPORT_MAX_S)
+    except Raised as error:
+        raise BadInput(f"{option}: {place}: {error}") from error
+    if found is None:
+        raise BadInput(
+            f"{option}: {place} has no {name!r}; assign your {kind.__name__} to that variable"
+        )
+    if not isinstance(found, kind):
+        raise BadInput(f"{option}: {name!r} in {place} is not a {kind.__name__}")
+    return found
+
+
+@contextmanager
+def naming() -> Iterator[None]:
+    """Let ``load`` return the very objects that ``name_of`` names in this context."""
+    token = _NAMED.set({})
+    try:
+        yield
+    finally:
+        _NAMED.reset(token)
+
+
+def name_of(given: object, kind: type, option: str) -> str | None:
+    """Return the text for an option that a program gave as a text, a path, a class or an instance.
+
+    Options, ``run.json`` and commands hold only texts.  An object is named "FILE.py:NAME" after a
+    variable that holds it, or else after its class; in a notebook that is "__main__:NAME".  Call
+    this inside ``naming``.
+
+    Raises:
+        BadInput: It is not of this ``kind``, or the class cannot be called without arguments.
+    """
+    if given is None or isinstance(given, str | PathLike):
+        return None if given is None else fspath(given)
+    its_class = given if isinstance(given, type) else type(given)
+    if not issubclass(its_class, kind):
+        raise BadInput(f"{option}: {given!r:.60} is not a hearsay.{kind.__name__}")
+    holders = (
+        (scope, name) for scope in _scopes(its_class) for name in scope if scope[name] is given
+    )
+    fallback = next(_scopes(its_class)), its_class.__name__
+    scope, name = next((each for each in holders if _is_importable(*each)), fallback)
+    file = scope.get("__file__") or ""
+    place = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
+    where = f"{place}:{name}"
+    try:
+        _NAMED.get()[where] = in_time(given, seconds=IMPORT_MAX_S) if given is its_class else given
+    except Raised as error:
+        raise BadInput(f"{option}: {error}") from error
+    return where
+
+
+def _is_importable(scope: dict[str, Any], name: str) -> bool:
+    """Return whether importing the module sets a variable; ``if __name__ == ...`` hides some."""
+    if scope.get("__name__") != "__main__" or "__file__" not in scope:
+        return not name.startswith("_")
+    lines = linecache.getlines(scope["__file__"])
+    return any(re.match(rf"(class )?{name}\b", line) for line in lines)
+
+
+def _scopes(its_class: type) -> Iterator[dict[str, Any]]:
+    """Yield the globals of the module of a class, and then those of the callers."""
+    module = sys.modules.get(its_class.__module__)
+    yield dict(vars(module)) if module else {"__name__": its_class.__module__}
+    yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(currentframe()))
+
+
+def _imported(place: str) -> ModuleType:
+    """Import the file or module ``place``; it is run only once, however often it is imported.
+
+    Imports also look beside the file, and in the current directory.  They look there last, so that
+    a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
+    """
+    path = Path(place).resolve()
+    for folder in map(str, (path.parent, Path.cwd())):
+        if folder not in sys.path:
+            sys.path.append(folder)
+    if not place.endswith(".py"):
+        return importlib.import_module(place)
+    name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
+    for known in (sys.modules.get(name), sys.modules.get("__main__")):
+        if known is not None and Path(getattr(known, "__file__", None) or "").resolve() == path:
+            return known
+    spec = importlib.util.spec_from_file_location(name, path)
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    sys.modules[name] = module  # Dataclasses look up their module there.
+    try:
+        spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    return module
+
+
+def _is_name_of(path: Path) -> bool:
+    """Return whether ``path`` can be imported under its stem without shadowing another module."""
+    if not path.stem.isidentifier() or path.stem == "__main__":
+        return False
+    spec = importlib.util.find_spec(path.stem)
+    return spec is None or Path(spec.origin or "").resolve() == path

@@ -1,0 +1,32 @@
+"""Ask the operating system what it offers.  Live runs need Linux; all else runs on macOS, too."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+from hearsay.base.errors import EnvironmentFailure
+
+
+def cores() -> int:
+    """Return the number of cores that this process may use."""
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
+
+
+def require_linux() -> None:
+    """Raise ``EnvironmentFailure`` unless this is Linux; call it before starting real nodes."""
+    if sys.platform != "linux":
+        raise EnvironmentFailure(
+            "real nodes need Linux (a container or virtual machine will do), but 'hearsay simulate'"
+            " and 'hearsay check' work here"
+        )
+
+
+def idle_seconds() -> float:
+    """Return the time for which the cores of this process have been idle, summed.  Needs Linux."""
+    own = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
+    return sum(int(row[4]) for row in rows if row[0] in own) / os.sysconf("SC_CLK_TCK")

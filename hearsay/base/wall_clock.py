@@ -1,0 +1,112 @@
+"""Read clocks and the system's entropy; no other module of the harness does."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from hearsay.base.names import Nanos
+
+
+class RunClock:
+    """The clock for journal timestamps: monotonic nanoseconds since this object was created."""
+
+    def __init__(self) -> None:
+        self.began_at = time.monotonic_ns()
+
+    def now(self) -> Nanos:
+        return Nanos(time.monotonic_ns() - self.began_at)
+
+
+def monotonic_ns() -> int:
+    """Return the time of the monotonic clock that all processes of this machine share."""
+    return time.monotonic_ns()
+
+
+def origin_ns(clock: int) -> int:
+    """Return how far the kernel's clock no. ``clock`` is ahead of the monotonic one; 0 if none."""
+    try:
+        # A delay between the two readings makes the difference smaller.
+        return max(time.clock_gettime_ns(clock) - time.monotonic_ns() for _ in range(5))
+    except OSError:
+        return 0
+
+
+def utc_now() -> datetime:
+    return datetime.now(UTC)
+
+
+def fresh_seed() -> int:
+    """Draw a random seed.  It has only 32 bits, so that it is short enough to type again."""
+    return int.from_bytes(os.urandom(4), "big")
+
+
+def monotonic_seconds() -> float:
+    return time.monotonic_ns() / 1e9
+
+
+class _Stopwatch:
+    """The monotonic time in nanoseconds, less the time in ``deadlines_suspended``."""
+
+    lost = 0
+    stopped_at: int | None = None
+
+    def read(self) -> int:
+        return self.stopped_at or time.monotonic_ns() - self.lost
+
+
+_STOPWATCH = _Stopwatch()
+
+
+def deadline_after(seconds: float) -> Callable[[], bool]:
+    """Return a function that tells whether ``seconds`` have passed since this call."""
+    end = _STOPWATCH.read() + int(seconds * 1e9)
+    return lambda: _STOPWATCH.read() >= end
+
+
+@contextmanager
+def deadlines_suspended() -> Iterator[None]:
+    """Keep the time in this context from counting towards any ``deadline_after``.
+
+    Contexts may be nested, but only one thread at a time may be in one.
+    """
+    outer, now = _STOPWATCH.stopped_at, _STOPWATCH.read()
+    _STOPWATCH.stopped_at = now
+    try:
+        yield
+    finally:
+        _STOPWATCH.lost = time.monotonic_ns() - now
+        _STOPWATCH.stopped_at = outer
+
+
+def cpu_seconds() -> float:
+    """Return the processor time that this process has used so far, in seconds."""
+    return time.process_time()
+
+
+def spent_after(seconds: float) -> Callable[[], bool]:
+    """Return a function that tells whether this process has used ``seconds`` of processor time.
+
+    The count begins with this call.
+    """
+    end = cpu_seconds() + seconds
+    return lambda: cpu_seconds() >= end
+
+
+def loop_deadline(seconds: float) -> Callable[[], bool]:
+    """Like ``deadline_after``, by the clock of the running event loop; see ``live/run_loop.py``."""
+    import asyncio  # noqa: PLC0415  As in ``pause``.
+
+    now = asyncio.get_running_loop().time
+    end = now() + seconds
+    return lambda: now() >= end
+
+
+async def pause(seconds: float) -> None:
+    """Sleep for ``seconds`` while other tasks run, for example between two polls."""
+    import asyncio  # noqa: PLC0415  It takes long to load, and judging does not need it.
+
+    await asyncio.sleep(seconds)

@@ -1,0 +1,140 @@
+"""Check what users type: numbers against a table of limits, names against the known ones.
+
+The command line, campaign files and stored runs are all checked against the table, which is keyed
+by option name.  A number whose option is not listed must be finite and have at most 64 bits.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.durations import parse_duration, whole_duration
+from hearsay.base.errors import BadInput
+from hearsay.histories.quantities import by_number
+from hearsay.histories.spelling import did_you_mean
+
+SEEDS_MAX: Final = 100_000_000
+OPERATIONS_MAX: Final = 100_000_000
+
+NODES_MAX: Final = 50
+
+_NAMES_MAX: Final = 20
+_DAY_S: Final = 24 * 3600
+_INTEGER_MAX: Final = 2**63 - 1
+_SEEDS: Final = re.compile(r"(\d{1,100})(?:\.\.(\d{1,100}))?")
+
+
+@dataclass(frozen=True, slots=True)
+class AllowedRange:
+    """The allowed range of a number: ``least`` to ``most``, both included.
+
+    ``above`` excludes ``least`` itself.  ``unit`` follows the number in messages.
+    """
+
+    least: float
+    most: float
+    unit: str = ""
+    above: bool = False
+
+    def problem(self, value: int | float) -> str | None:
+        """Return what is wrong with ``value``, or ``None``."""
+        if not isinstance(value, int) and not math.isfinite(value):
+            return f"{value} is not a finite number"
+        shown = str(value) if isinstance(value, int) else f"{value:g}"
+        if self.least <= value <= self.most and not (self.above and value == self.least):
+            return None
+        if self.most <= NODES_MAX:
+            return f"{shown} is not between {self.least:g} and {self.most:g}"
+        if value > self.least:
+            return f"{shown} is more than {self.most:,}{self.unit}"
+        rule = "more than" if self.above else "at least"
+        return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
+
+
+LIMITS: Final[Mapping[str, AllowedRange]] = {
+    "nodes": AllowedRange(1, NODES_MAX),
+    "at-once": AllowedRange(1, 9),
+    "concurrency": AllowedRange(1, 1_000),
+    "client-processes": AllowedRange(1, 64),
+    "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),
+    "rate": AllowedRange(0, 1_000_000, " operations a second", above=True),
+    "timeout": AllowedRange(1, _DAY_S * 1_000, " ms"),
+    "repeat": AllowedRange(1, 1_000_000),
+    "jobs": AllowedRange(0, 1_000),
+    "failures": AllowedRange(1, SEEDS_MAX),
+    "runs": AllowedRange(1, SEEDS_MAX),
+    "until": AllowedRange(0, 7 * _DAY_S, " seconds"),
+    "budget": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
+    "staleness-max": AllowedRange(0, 365 * _DAY_S, " seconds"),
+    "within": AllowedRange(0, _INTEGER_MAX, " ms"),
+    "first": AllowedRange(0, _INTEGER_MAX),
+    "limit": AllowedRange(0, _INTEGER_MAX),
+    "keep": AllowedRange(0, _INTEGER_MAX),
+    "under": AllowedRange(0, 1_000_000, " GiB"),
+    "port": AllowedRange(0, 65_535),
+    "gateway-port": AllowedRange(0, 65_535),
+}
+_OTHER: Final = AllowedRange(-_INTEGER_MAX - 1, _INTEGER_MAX)
+
+
+def check_number(name: str, value: float) -> None:
+    """Raise ``BadInput`` if ``value`` is out of range for the option called ``name``."""
+    problem = LIMITS.get(name, _OTHER).problem(value)
+    if problem is not None:
+        raise BadInput(f"--{name}: {problem}")
+
+
+def read_duration(name: str, value: object) -> float:
+    """Return a duration, such as "5m" or a number, in the unit of the option called ``name``.
+
+    Raises:
+        BadInput: It is no duration, or not one that the option can hold.
+    """
+    try:
+        if name == "timeout":
+            return whole_duration(value, "ms")
+        return parse_duration(value, "ms" if name == "within" else "s")
+    except BadInput as error:
+        raise BadInput(f"--{name}: {error}") from error
+
+
+def not_a_bug(name: str, known: Iterable[str]) -> str:
+    """Return the error message for an unknown bug, without listing the many known ones."""
+    advice = f"{did_you_mean(name, known)} 'hearsay run --bug list' shows all"
+    return f"{name!r} is not a known bug; {advice.lstrip()}"
+
+
+def require_known(option: str, wanted: Sequence[object], known: Iterable[object]) -> None:
+    """Raise ``BadInput``, naming ``option``, if a value in ``wanted`` is not in ``known``."""
+    if not wanted:
+        return
+    names = sorted(set(map(str, known)), key=by_number)
+    for name in map(str, wanted):
+        if name not in names:
+            more = f" and {len(names) - _NAMES_MAX:,} more" if len(names) > _NAMES_MAX else ""
+            question = did_you_mean(name, names)
+            lead = f"; {question} There are" if question else ", only"
+            there = f"{lead} {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
+            raise BadInput(f"{option}: there is no {name!r}{there}")
+
+
+def seeds_of(text: str) -> range:
+    """Parse a range of seeds, "A..B" (inclusive), or a single seed, "A".
+
+    Raises:
+        BadInput: The text is malformed, or the range is empty or longer than ``SEEDS_MAX``.  The
+            message does not name the option or field; the caller adds that.
+    """
+    match = _SEEDS.fullmatch(text)
+    if match is None:
+        raise BadInput(f"{text!r} is neither a range of seeds (A..B) nor a single seed")
+    first, last = int(match[1]), int(match[2] or match[1])
+    if last < first:
+        raise BadInput(f"{text!r} is an empty range, since it ends before it begins")
+    if last - first >= SEEDS_MAX:
+        raise BadInput(f"{text!r} holds more than {SEEDS_MAX:,} seeds")
+    return range(first, last + 1)

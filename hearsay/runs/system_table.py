@@ -1,0 +1,103 @@
+"""The one table of the systems that come with Hearsay.
+
+Only this table knows that ``hearsay.lab`` exists.  It names modules instead of importing them, so
+that nobody who tests one system loads the code, or needs the libraries, of another.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pkgutil import resolve_name
+from typing import Final
+
+from hearsay.base.errors import BadInput
+
+BUILT_IN: Final = "gossip-raft"
+"""The name of the built-in cluster, which is tested unless ``--system`` names another system."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Entry:
+    """Where the parts of a system are found.
+
+    Attributes:
+        module: The module whose variable ``system`` is the ``System``.
+        inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
+        simulator: Its ``campaign.simulator.Simulator``.
+        shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
+            the exit code; or ``None`` if the failure does not show there.
+        bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
+        commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
+        needs_proxies: True if it cannot run with ``--network hosts``.
+        has_one_workload: True if a program that it runs knows only one of its workloads.
+        nodes_max: The largest number of its nodes, if that is below the limit for all systems.
+    """
+
+    module: str
+    inspector: str = ""
+    simulator: str = ""
+    shrinker: str = ""
+    bugs: str = ""
+    commands: str = ""
+    needs_proxies: bool = False
+    has_one_workload: bool = False
+    nodes_max: int | None = None
+
+
+SYSTEMS: Final[Mapping[str, Entry]] = {
+    "etcd": Entry(module="hearsay.system_under_test.databases.etcd"),
+    "etcd_lease": Entry(module="hearsay.system_under_test.databases.etcd_lease"),
+    "etcd_lock": Entry(module="hearsay.system_under_test.databases.etcd_lock"),
+    "galera": Entry(module="hearsay.system_under_test.databases.galera"),
+    "maelstrom": Entry(
+        module="hearsay.system_under_test.databases.maelstrom", has_one_workload=True
+    ),
+    "mariadb": Entry(module="hearsay.system_under_test.databases.mariadb"),
+    "mongodb": Entry(module="hearsay.system_under_test.databases.mongodb"),
+    "nats": Entry(module="hearsay.system_under_test.databases.nats"),
+    "postgres": Entry(module="hearsay.system_under_test.databases.postgres"),
+    "postgres_failover": Entry(
+        module="hearsay.system_under_test.databases.postgres_failover", needs_proxies=True
+    ),
+    "pysyncobj": Entry(module="hearsay.system_under_test.databases.pysyncobj"),
+    "rabbitmq": Entry(module="hearsay.system_under_test.databases.rabbitmq"),
+    "redis": Entry(module="hearsay.system_under_test.databases.redis"),
+    "valkey_cluster": Entry(module="hearsay.system_under_test.databases.valkey_cluster"),
+    "zookeeper": Entry(module="hearsay.system_under_test.databases.zookeeper"),
+    BUILT_IN: Entry(
+        module="hearsay.lab.cluster.system",
+        inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
+        simulator="hearsay.lab.simulator:RaftSimulator",
+        shrinker="hearsay.lab.cli.shrink:shrink_simulated",
+        bugs="hearsay.lab.cluster.bugs:BUGS",
+        commands="hearsay.lab.cli.commands:app",
+        needs_proxies=True,
+        nodes_max=9,
+    ),
+}
+"""The systems by their names for ``--system``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bug:
+    """A bug that can be planted in a system: what it does, and what it needs to show."""
+
+    summary: str
+    needs: str
+
+
+def check_nodes(system: str, nodes: int) -> None:
+    """Raise ``BadInput`` if ``system`` cannot have that many nodes."""
+    entry = SYSTEMS.get(system)
+    if entry and entry.nodes_max and nodes > entry.nodes_max:
+        raise BadInput(
+            f"--nodes: {nodes} is too many for {system}, which has at most {entry.nodes_max};"
+            " other systems (--system) may have more"
+        )
+
+
+def bugs_of(system: str) -> Mapping[str, Bug]:
+    """Return the bugs that can be planted in ``system``, by name; most systems have none."""
+    entry = SYSTEMS.get(system)
+    return resolve_name(entry.bugs) if entry and entry.bugs else {}

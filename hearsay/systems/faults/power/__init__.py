@@ -1,1 +1,0 @@
-"""Power losses for any program: what it has not synced is taken out of its files."""

@@ -1,1 +1,0 @@
-"""A host for each node: Linux namespaces, joined by the packet switch."""

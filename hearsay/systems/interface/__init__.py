@@ -1,1 +1,0 @@
-"""The interface with which users describe a system: ``System``, ``Node`` and their helpers."""

@@ -1,1 +1,0 @@
-"""Connect nodes that speak Maelstrom's protocol to each other and to Maelstrom's services."""

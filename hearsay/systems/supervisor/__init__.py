@@ -1,1 +1,0 @@
-"""Intercept the system calls of any program, without privileges (seccomp user notification)."""

@@ -1,0 +1,96 @@
+"""Give the nodes of any system wrong clocks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import loop_deadline, monotonic_ns, pause
+from hearsay.nemesis.clocks.deadlines import Deadlines
+from hearsay.nemesis.clocks.deviation import ActiveCondition, Deviation
+from hearsay.nemesis.clocks.leased_time import LeasedTime
+from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.machine import Bumped, ClockCondition, Drifting
+from hearsay.nemesis.supervisor.handler import Handler
+from hearsay.system_under_test.node import Node
+
+READING_MAX_S: Final = 1.0
+"""The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""
+
+_POLL_INTERVAL_S: Final = 0.05
+
+
+class Clocks:
+    """The ``ClockControl`` of a live run in which the ``planned`` faults may be injected."""
+
+    def __init__(self, names: Iterable[NodeId], planned: Iterable[Fault]) -> None:
+        conditions = [fault.condition() for fault in planned if isinstance(fault, ClockFault)]
+        self._clocks = {name: NodeClock(name, conditions) for name in names if conditions}
+
+    def handlers(self, node: Node) -> Sequence[Handler]:
+        return self._clocks[NodeId(node.name)].handlers if self._clocks else ()
+
+    async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        await self._clocks[node].impose(condition)
+        return Evidence()
+
+    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
+        return await self._clocks[node].lift(condition)
+
+    async def heal_clock(self, node: NodeId) -> None:
+        if self._clocks:
+            await self._clocks[node].heal()
+
+
+class NodeClock:
+    """The clocks of one node's processes, over all its lives; they are right at first.
+
+    Attributes:
+        handlers: What its supervisor needs.
+    """
+
+    def __init__(self, node: str, planned: Iterable[ClockCondition]) -> None:
+        """Prepare for the ``planned`` conditions."""
+        self._node = node
+        self._deviation = Deviation()
+        self._leased = LeasedTime(self._deviation)
+        may_slow_down = any(isinstance(each, Drifting) and each.ppm < 0 for each in planned)
+        deadlines = Deadlines(self._leased, may_slow_down=may_slow_down)
+        self.handlers: Final[tuple[Handler, ...]] = (self._leased, deadlines)
+
+    async def impose(self, condition: ClockCondition) -> None:
+        """Add ``condition``; return once every process gets its effect at its next reading."""
+        with self._leased.changing() as time:
+            self._deviation.impose(condition, time)
+        await _until(time)
+
+    async def lift(self, condition: ClockCondition) -> Evidence:
+        """Undo one ``impose``; return what the node read from its clock meanwhile."""
+        imposed = next((one for one in self._deviation.imposed if one.condition == condition), None)
+        if imposed is None:
+            return Evidence()
+        over = loop_deadline(READING_MAX_S)
+        while isinstance(condition, Bumped) and not imposed.seen and not over():
+            await pause(_POLL_INTERVAL_S)
+        await self._lift(imposed)
+        if imposed.seen:
+            return Evidence(f"{self._node} read its clock, which {imposed.seen}", effect=True)
+        return Evidence(f"{self._node} did not read its clock meanwhile", effect=False)
+
+    async def heal(self) -> None:
+        if self._deviation.imposed:
+            await self._lift(*self._deviation.imposed)
+
+    async def _lift(self, *ending: ActiveCondition) -> None:
+        with self._leased.changing() as time:
+            for imposed in ending:
+                self._deviation.lift(imposed, time)
+        await _until(time)
+
+
+async def _until(time: int) -> None:
+    while (wait_ns := time - monotonic_ns()) > 0:
+        await pause(wait_ns / 1e9)

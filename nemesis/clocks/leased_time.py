@@ -1,0 +1,206 @@
+"""Make the clocks of any program wrong, by patching the vDSO of each process.
+
+Every program sets up its thread-local storage with ``arch_prctl`` right after ``exec``, before it
+has a second thread.  The supervisor traps that call, and the stub of ``vdso.py`` is written into
+the process.  The stub computes the time from a *lease*, and asks for the next one when that has run
+out.  Hence:
+
+1. All processes of a node, however they were forked, show the same time.
+2. A change takes effect only when the present lease ends, and each lease begins where the last one
+   has ended. So a monotonic clock neither goes back nor jumps.
+3. Each request for a lease proves that the node has read its clock.
+
+The kernel goes on in true time; ``deadlines.py`` makes up for that.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import struct
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hearsay.base.names import MS, SECOND
+from hearsay.base.wall_clock import monotonic_ns, origin_ns
+from hearsay.nemesis.clocks.deviation import Deviation
+from hearsay.nemesis.clocks.vdso import (
+    ASK,
+    CLOCKS,
+    NO_LEASE,
+    STEADY_CLOCKS,
+    STUB,
+    WALL_CLOCKS,
+    Edit,
+    TimeLease,
+    UnknownLayout,
+    plan_patch,
+)
+from hearsay.nemesis.supervisor import trial
+from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.filter import Trap
+from hearsay.nemesis.supervisor.handler import Answer
+
+TIMESPEC: Final = struct.Struct("=qq")
+LEASE_NS: Final = 100 * MS
+"""A longer lease delays faults; a shorter one makes the node wait for the harness more often."""
+
+_ARCH_SET_FS: Final = 0x1002
+_UNTIL_BYTES: Final = 8
+_EARLY: Final = (
+    "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
+    " may have ended too early"
+)
+
+
+class ClockReading(NamedTuple):
+    """A clock of the node shows ``shown`` when the kernel's shows ``true``, in nanoseconds.
+
+    It runs ``ppm`` too fast, and that does not change for the next ``steady_ns`` of true time.
+    """
+
+    shown: int
+    true: int
+    ppm: int
+    steady_ns: int
+
+
+class LeasedTime:
+    """The supervisor's handler that gives the processes of one node the time of a ``Deviation``."""
+
+    traps: Final = (
+        Trap("arch_prctl"),
+        # A program need not use the vDSO for every reading.  The stub's own calls are spared.
+        *(Trap("clock_gettime").unless(2, ASK), Trap("gettimeofday").when(0), Trap("time")),
+    )
+
+    def __init__(self, deviation: Deviation) -> None:
+        self._deviation = deviation
+        self._lock = threading.Lock()
+        self._lease = NO_LEASE
+        self._origins = [origin_ns(clock) for clock in CLOCKS]
+        self._patch = _plan_patch(self._origins)
+
+    @contextmanager
+    def changing(self) -> Iterator[int]:
+        """Let the block change the deviation; yield the earliest time for that change."""
+        with self._lock:
+            yield max(monotonic_ns(), self._lease.until)
+
+    def handle(self, call: SystemCall) -> Answer | None:
+        request, address = call.arguments[:2]
+        if call.name != "arch_prctl":
+            return self._tell_time(call)
+        if request == _ARCH_SET_FS:
+            _apply(self._patch, call)
+        if request != ASK:
+            return None
+        granted, _ = self._grant()
+        if granted.ppm < 0:
+            call.side_effect = _EARLY
+        lease = granted.pack()
+        with call.memory() as memory:
+            if os.pread(memory, len(lease), address) != lease:  # Or another thread asked first.
+                # The stub reads `until` before and after the rest, and so notices a torn lease.
+                os.pwrite(memory, bytes(_UNTIL_BYTES), address)
+                os.pwrite(memory, lease[_UNTIL_BYTES:], address + _UNTIL_BYTES)
+                os.pwrite(memory, lease[:_UNTIL_BYTES], address)
+        return Answer()
+
+    def read(self, clock: int) -> ClockReading | None:
+        """Read the node's clock no. ``clock``; return ``None`` for one that faults leave alone."""
+        if clock not in WALL_CLOCKS and clock not in STEADY_CLOCKS:
+            return None
+        (lease, now), origin = self._grant(), self._origins[clock]
+        shown = lease.shown(now, is_wall=clock in WALL_CLOCKS)
+        return ClockReading(origin + shown, origin + now, lease.ppm, lease.until - now)
+
+    def _tell_time(self, call: SystemCall) -> Answer | None:
+        first, second, *_ = call.arguments
+        clock = first & 0xFFFF_FFFF if call.name == "clock_gettime" else time.CLOCK_REALTIME
+        if (reading := self.read(clock)) is None:
+            return None
+        seconds, nanoseconds = divmod(reading.shown, SECOND)
+        results = {
+            "clock_gettime": {second: TIMESPEC.pack(seconds, nanoseconds)},
+            "gettimeofday": {first: TIMESPEC.pack(seconds, nanoseconds // 1000), second: bytes(8)},
+            "time": {first: struct.pack("=q", seconds)},
+        }
+        try:
+            for address, result in results[call.name].items():
+                if address:
+                    call.write(address, result)
+        except OSError:
+            return Answer(errno.EFAULT)
+        return Answer(value=seconds if call.name == "time" else 0)
+
+    def _grant(self) -> tuple[TimeLease, int]:
+        """Return the present lease and the true time; note that the node reads its clock."""
+        with self._lock:
+            now = monotonic_ns()
+            if now >= (old := self._lease).until:
+                setting = self._deviation.at(now)
+                self._lease = TimeLease(
+                    until=min(now + LEASE_NS, setting.until or now + LEASE_NS),
+                    since=now,
+                    error=setting.gained_ns,
+                    ppm=setting.ppm,
+                    floor=old.shown(old.until),  # Against errors of rounding.
+                    wall=setting.wall_ns,
+                )
+                setting.note_reading()
+            return self._lease, now
+
+
+def vdso_obstacle() -> str | None:
+    """Try whether the vDSO can be patched on this machine; if not, return the reason."""
+    if (machine := os.uname().machine) != "x86_64":
+        return f"Hearsay can make clocks wrong only on x86-64, not on {machine}"
+    try:
+        at = _plan_patch(CLOCKS)[0].at + _own_vdso().start
+        with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
+            os.pwrite(memory.fileno(), os.pread(memory.fileno(), 1, at), at)
+    except UnknownLayout as error:
+        return f"this kernel's vDSO {error}"
+    except OSError as error:
+        return (
+            f"this kernel lets nobody write to the vDSO ({error.strerror}); it may need the boot"
+            " option proc_mem.force_override=always"
+        )
+    return trial.obstacle()
+
+
+def _apply(patch: Sequence[Edit], call: SystemCall) -> None:
+    """Put the stub into the calling process, unless it has one."""
+    if not (vdso := _vdso_in(call.describe("maps"))):
+        return  # The program has removed it, or the process was killed meanwhile.
+    with call.memory() as memory:
+        if os.pread(memory, len(STUB), vdso.start + patch[0].at) != STUB:
+            for at, data in patch:
+                os.pwrite(memory, data, vdso.start + at)
+
+
+def _plan_patch(origins: Sequence[int]) -> tuple[Edit, ...]:
+    """Plan the patch on our own vDSO: all 64-bit processes have the same."""
+    vdso = _own_vdso()
+    with Path("/proc/self/mem").open("rb", buffering=0) as memory:
+        return plan_patch(os.pread(memory.fileno(), len(vdso), vdso.start), origins)
+
+
+def _own_vdso() -> range:
+    if not (vdso := _vdso_in(os.fsdecode(Path("/proc/self/maps").read_bytes()))):
+        raise UnknownLayout("is switched off; remove the boot option vdso=0")
+    return vdso
+
+
+def _vdso_in(maps: str) -> range:
+    """Return the addresses of the vDSO, given the text of /proc/PID/maps."""
+    for line in maps.splitlines():
+        if line.endswith(" [vdso]"):
+            start, end = line.split()[0].split("-")
+            return range(int(start, 16), int(end, 16))
+    return range(0)

@@ -1,0 +1,187 @@
+"""Crash any program just before or after one of its writes, syncs or renames, or in a write."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+import random
+import threading
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from hearsay.base.background import in_background
+from hearsay.base.globs import anywhere, matches
+from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.histories.quantities import format_count
+from hearsay.nemesis.disks.named_files import name_in
+from hearsay.nemesis.disks.power.survivors import SECTOR
+from hearsay.nemesis.effects import Evidence, Moment
+from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
+from hearsay.nemesis.supervisor.filter import traps_of
+from hearsay.nemesis.supervisor.handler import Decision, Hold
+from hearsay.system_under_test.nodes import tree
+
+LINGER_S: Final = 0.05
+"""How long a call is held before the kill, so that other threads can acknowledge too early."""
+TEAR_MAX_S: Final = 1.5
+"""How long to wait for a write to tear."""
+RETURN_MAX_S: Final = 10.0
+"""How long to wait for the call after which a node is to crash; its disk may be slow."""
+
+_CALLS: Final[Mapping[Moment, Collection[str]]] = {
+    Moment.ANY: (*WRITES, *SYNCS, *RENAMES),
+    **dict.fromkeys((Moment.BEFORE_WRITE, Moment.AFTER_WRITE), WRITES),
+    **dict.fromkeys((Moment.BEFORE_SYNC, Moment.AFTER_SYNC), SYNCS),
+    **dict.fromkeys((Moment.BEFORE_RENAME, Moment.AFTER_RENAME), RENAMES),
+}
+_AFTER: Final = frozenset({Moment.AFTER_WRITE, Moment.AFTER_SYNC, Moment.AFTER_RENAME})
+
+
+@dataclass(slots=True)
+class _Point:
+    """A crash at call no. ``count``, of which the node has made ``seen``.
+
+    ``reached`` gets the call and a description of it, or ``None`` if it never came. With ``tears``,
+    only the writes count that a crash can cut short, and that chooses where.
+    """
+
+    moment: Moment
+    count: int
+    globs: Sequence[str]
+    reached: asyncio.Future[tuple[SystemCall, str] | None]
+    tears: random.Random | None
+    seen: int = 0
+
+
+class CrashPoints:
+    """The crash points of one node, of which one is armed at a time: a ``Handler``."""
+
+    def __init__(
+        self,
+        directory: Path,
+        files: Sequence[str],
+        planned: Collection[Moment],
+        kill: Callable[[], Awaitable[None]],
+    ) -> None:
+        """Trap the calls that the ``planned`` moments need.
+
+        Args:
+            directory: The node's directory.
+            files: Globs for the files that count if a crash point names none.
+            planned: The moments that may be armed.
+            kill: Ends the node.
+        """
+        self.traps: Final = traps_of(name for moment in planned for name in _CALLS[moment])
+        self._directory = directory
+        self._files = files
+        self._kill = kill
+        self._point: _Point | None = None
+        self._lock = threading.Lock()
+        self._crash: asyncio.Task[None] | None = None
+        self._did = Evidence()
+
+    async def arm(
+        self, moment: Moment, count: int, glob: str, tears: random.Random | None = None
+    ) -> None:
+        """Crash at the ``count``-th such call from now on.
+
+        A ``glob`` without a slash matches in any directory.
+        """
+        await self.disarm()
+        globs = (anywhere(glob),) if glob else self._files
+        reached = asyncio.get_running_loop().create_future()
+        self._point = _Point(moment, count, globs, reached, tears)
+        self._crash = in_background(self._crash_at(self._point))
+
+    async def tear(self, rng: random.Random) -> Evidence:
+        """Crash in the next write that a crash can cut short, if that comes soon."""
+        await self.arm(Moment.BEFORE_WRITE, 1, "", rng)
+        assert self._crash is not None
+        await asyncio.wait([self._crash], timeout=TEAR_MAX_S)
+        return await self.report()
+
+    async def disarm(self) -> None:
+        """Cancel the crash point; if it has been reached, wait until the node is dead."""
+        with self._lock:
+            if (point := self._point) is not None and point.seen < point.count:
+                self._point = None
+                point.reached.set_result(None)
+        if self._crash is not None:
+            await asyncio.wait([self._crash])
+
+    async def report(self) -> Evidence:
+        """Disarm, and say once where the node has crashed, or how far it was from that."""
+        await self.disarm()
+        did, self._did = self._did, Evidence()
+        return did
+
+    def handle(self, call: SystemCall) -> Decision:
+        if (point := self._point) is None:
+            return None
+        names = [name for path in call.paths if (name := name_in(self._directory, path))]
+        with self._lock:
+            if point is not self._point or not names:
+                return None
+            if point.seen < point.count and self._counts(point, call, names):
+                point.seen += 1
+                if point.seen == point.count:
+                    call.stops = point.moment in _AFTER
+                    found = call, f"{call.name} of {' to '.join(names)}"
+                    point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
+            # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
+            is_due = point.seen == point.count and point.moment not in _AFTER
+            return Hold(math.inf) if is_due else None
+
+    @staticmethod
+    def _counts(point: _Point, call: SystemCall, names: Sequence[str]) -> bool:
+        return (
+            call.name in _CALLS[point.moment]
+            and any(matches(name, glob) for name in names for glob in point.globs)
+            and not call.is_about_special_file
+            and (point.tears is None or bool(_cuts(call)[1]))
+        )
+
+    async def _crash_at(self, point: _Point) -> None:
+        if (reached := await point.reached) is None:
+            what = "such calls" if point.tears is None else "writes that a crash can cut short"
+            calls = f"{what} of {self._directory.name} on {', '.join(point.globs)}"
+            self._did = Evidence(f"{calls}: {point.seen:,}", effect=False)
+            return
+        call, what = reached
+        if point.moment in _AFTER:
+            when, over = "after", loop_deadline(RETURN_MAX_S)
+            while not tree.is_stopped(call.thread) and not over():
+                await pause(tree.LOOK_AGAIN_S)
+        else:
+            await pause(LINGER_S)
+            written = 0 if point.tears is None else _write_a_part(call, point.tears)
+            when = f"after {format_count(written, 'byte')} of a" if written else "before"
+        await self._kill()
+        self._point = None
+        self._did = Evidence(f"{self._directory.name} crashed {when} {what}", effect=True)
+
+
+def _cuts(call: SystemCall) -> tuple[int, range]:
+    """Return where a write begins, and the offsets at which a crash can end it early.
+
+    A disk overwrites whole sectors, but a file that grows can end anywhere.
+    """
+    if (status := call.status()) is None:
+        return 0, range(0)
+    start, length, place, _ = call.span(status.st_size)
+    step = 1 if start >= status.st_size else SECTOR
+    return start, range(start - start % step + step, start + length * (place != "unknown"), step)
+
+
+def _write_a_part(call: SystemCall, rng: random.Random) -> int:
+    """Do the beginning of a write that is being held; return the number of bytes written."""
+    with suppress(OSError):  # The node has died meanwhile.
+        start, cuts = _cuts(call)  # Only now: writes that were under way may have moved it.
+        if cuts:
+            with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
+                return os.pwrite(file.fileno(), call.data()[: rng.choice(cuts) - start], start)
+    return 0

@@ -1,0 +1,183 @@
+"""Make the disk of any program full, slow, read-only or broken, by answering its system calls."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import re
+import threading
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, assert_never
+
+from hearsay.base.wall_clock import monotonic_ns
+from hearsay.nemesis.disks.named_files import name_in
+from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
+from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
+from hearsay.nemesis.supervisor.filter import Trap, traps_of
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.system_under_test.nodes.logs import LoggedLine
+
+_GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
+_ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", "unlink", "unlinkat")
+_TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
+_TRAPS: Final[Mapping[type, Collection[Trap]]] = {
+    Full: traps_of(_GROWTH),
+    SlowToSync: traps_of(SYNCS),
+    FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
+    ReadOnly: (
+        *traps_of((*_GROWTH, *RENAMES, *_ENTRIES)),
+        Trap("open").when(1, _TO_WRITE),
+        Trap("openat").when(2, _TO_WRITE),
+    ),
+}
+"""The calls that each condition disturbs."""
+_NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in _TRAPS.items()}
+
+_FREES: Final = 0x02 | 0x08
+"""The modes of fallocate that give room back: FALLOC_FL_PUNCH_HOLE and FALLOC_FL_COLLAPSE_RANGE."""
+_SAMPLE: Final = 1 << 16
+
+
+@dataclass(slots=True)
+class _Active:
+    """A condition that holds, the number of calls that it has disturbed, and the first of them."""
+
+    condition: DiskCondition
+    calls: int = 0
+    first: str = ""
+
+
+class FaultyDisk:
+    """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
+
+    Attributes:
+        failed_at: When the node last got an error or logged one, by ``monotonic_ns``, or when its
+            disk was repaired after that. It may rightly die of the error until it has recovered;
+            then this is ``None``.
+        has_failed: True if the node's present or last process has got an error.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        planned: Collection[DiskCondition],
+        on_failed_sync: Callable[[SystemCall], None] | None = None,
+    ) -> None:
+        """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
+        self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
+        self.failed_at: int | None = None
+        self.has_failed = False
+        self._errors: set[int] = set()
+        self._on_failed_sync = on_failed_sync
+        self._directory = directory
+        self._active: list[_Active] = []
+        self._lock = threading.Lock()
+
+    @property
+    def conditions(self) -> list[DiskCondition]:
+        return [each.condition for each in self._active]
+
+    def impose(self, condition: DiskCondition) -> None:
+        with self._lock:
+            self._active.append(_Active(condition))
+
+    def lift(self, condition: DiskCondition) -> Evidence:
+        """Undo one ``impose``, if there was one; say which calls the condition disturbed."""
+        if condition not in self.conditions:
+            return Evidence()
+        with self._lock:
+            lifted = self._active.pop(self.conditions.index(condition))
+            if self.failed_at is not None:
+                self.failed_at = monotonic_ns()
+        what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
+        first = f", first {lifted.first}" if lifted.calls else ""
+        return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
+
+    def hear(self, line: LoggedLine) -> None:
+        """Note a line of a log: the node may tell of an error long after it has happened."""
+        for error in tuple(self._errors) if line.node == self._directory.name else ():
+            if re.search(rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text):
+                self.failed_at = monotonic_ns()
+
+    def has_recovered_by(self, time_ns: int) -> bool:
+        """Return whether accepting a change that began at ``time_ns`` shows a recovery."""
+        return self.failed_at is not None and self.failed_at < time_ns and not self._active
+
+    def handle(self, call: SystemCall) -> Decision:
+        if not self._active:
+            return None
+        with self._lock:
+            concerned = [each for each in self._active if call.name in _NAMES[type(each.condition)]]
+            if not concerned or (name := self._file(call)) is None:
+                return None
+            for each in concerned:
+                if error := _error(each, call):
+                    self.failed_at, self.has_failed = monotonic_ns(), True
+                    self._errors.add(error)
+                    if isinstance(each.condition, FailingSync) and self._on_failed_sync:
+                        self._on_failed_sync(call)
+                    _count(each, f"{call.name} of {name} ({errno.errorcode[error]})")
+                    return Answer(error)
+            latency_ns = 0
+            for each in concerned:
+                if isinstance(each.condition, SlowToSync):
+                    latency_ns += each.condition.latency_ns
+                    _count(each, f"{call.name} of {name}")
+            return Hold(latency_ns / 1e9) if latency_ns else None
+
+    def _file(self, call: SystemCall) -> str | None:
+        """Return the name of the file or directory on this disk that ``call`` is about, if any."""
+        if call.name == "sync":
+            return "all files"
+        name = next(filter(None, (name_in(self._directory, path) for path in call.paths)), None)
+        return None if name is None or call.is_about_special_file else name
+
+
+def _count(active: _Active, call: str) -> None:
+    active.calls += 1
+    active.first = active.first or call
+
+
+def _error(active: _Active, call: SystemCall) -> int:
+    """Return the errno with which a condition makes ``call`` fail, or 0."""
+    match active.condition:
+        case Full():
+            return errno.ENOSPC if _needs_room(call) else 0
+        case ReadOnly():
+            return errno.EROFS
+        case FailingSync():
+            return 0 if active.calls else errno.EIO
+        case SlowToSync():
+            return 0
+        case _:
+            assert_never(active.condition)
+
+
+def _needs_room(call: SystemCall) -> bool:
+    """Return whether a call makes its file longer, or fills a part of it that has only zeros.
+
+    So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
+    would hardly ever notice.
+    """
+    try:
+        file = call.open()
+    except FileNotFoundError:
+        return False
+    try:
+        size = os.fstat(file).st_size
+        if call.name in ("truncate", "ftruncate"):
+            return ctypes.c_long(call.arguments[1]).value > size
+        if call.name == "fallocate":
+            _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
+            length *= not mode & _FREES
+        else:
+            start, length, *_ = call.span(size)
+        if start < 0 or length <= 0:
+            return False
+        return start + length > size or not any(os.pread(file, min(length, _SAMPLE), start))
+    finally:
+        os.close(file)

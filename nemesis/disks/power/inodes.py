@@ -1,0 +1,130 @@
+"""Keep hold of files whatever becomes of their names, and compare and copy their contents."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import resource
+import stat
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from hearsay.nemesis.disks.power.survivors import SECTOR
+
+Inode: TypeAlias = tuple[int, int]
+"""A file's device and inode numbers."""
+
+CHUNK: Final = 1 << 20
+_SELECTABLE: Final = 1024
+
+
+def inode_of(status: os.stat_result) -> Inode:
+    return status.st_dev, status.st_ino
+
+
+def status_of(path: Path) -> os.stat_result | None:
+    """Return ``None`` if there is no such file, or none that the node could open."""
+    try:
+        return path.lstat()
+    except OSError:
+        return None
+
+
+def pin(path: Path) -> int:
+    """Return a descriptor that keeps the file or link at ``path``, and its inode number, alive."""
+    with opened(path, os.O_PATH | os.O_NOFOLLOW) as descriptor:
+        return set_aside(descriptor)
+
+
+def set_aside(descriptor: int) -> int:
+    """Return a duplicate with a high number, or raise ``OSError`` if those are used up.
+
+    The low ones are left to the rest of the run; clients that use ``select`` can take no others.
+    """
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, min(_SELECTABLE, limit // 2))
+
+
+def path_of(descriptor: int) -> Path:
+    """Return a path that leads to a pinned file, even a deleted one."""
+    return Path(f"/proc/self/fd/{descriptor}")
+
+
+@contextmanager
+def opened(path: Path, flags: int) -> Iterator[int]:
+    descriptor = os.open(path, flags, 0o600)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def unlocked(path: Path) -> Iterator[int]:
+    """Open a file of a dead node for reading and writing, even if its mode forbids that."""
+    mode = stat.S_IMODE(path.stat().st_mode)
+    path.chmod(mode | stat.S_IRUSR | stat.S_IWUSR)
+    try:
+        with opened(path, os.O_RDWR) as descriptor:
+            yield descriptor
+    finally:
+        path.chmod(mode)
+
+
+def mirror(source: int, target: int) -> int:
+    """Give ``target`` the size and content of ``source``; return how many bytes were compared."""
+    size, compared = os.fstat(source).st_size, 0
+    os.ftruncate(target, size)
+    for offset, wanted, present in chunks(source, target, size):
+        compared += len(wanted)
+        if wanted != present:
+            write_at(target, wanted, offset)
+    if (shrunk := os.fstat(source).st_size) < size:  # Another thread has truncated it meanwhile.
+        os.ftruncate(target, shrunk)
+    return compared
+
+
+def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]]:
+    """Yield offsets below ``size``, ascending, each with equally many bytes of both files.
+
+    What is a hole or merely preallocated in both is skipped. Beyond its end, a file has zeros.
+    """
+    for file in (one, other):  # Preallocated space that was read ahead would count as data.
+        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_RANDOM)
+    for start, end in _extents(one, other, size):
+        for offset in range(start, end, CHUNK):
+            length = min(CHUNK, end - offset)
+            first, second = (os.pread(file, length, offset) for file in (one, other))
+            # The kernel goes on with a readahead that the node began, up to the end of the file.
+            # Zeros in the first range may really be on the disk, and are dear to read again.
+            if start and first == bytes(length):
+                os.posix_fadvise(one, offset, length, os.POSIX_FADV_DONTNEED)
+            yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")
+
+
+def write_at(file: int, data: bytes, offset: int) -> None:
+    while data:
+        written = os.pwrite(file, data, offset)
+        data, offset = data[written:], offset + written
+
+
+def _extents(one: int, other: int, size: int) -> Iterator[tuple[int, int]]:
+    """Yield the starts and ends of the ranges in which either file has data."""
+    end = 0
+    while end < size:
+        start, end = min(_next_extent(file, end, size) for file in (one, other))
+        end += -end % SECTOR  # One of the files may end within a sector.
+        yield start, min(end, size)
+
+
+def _next_extent(file: int, offset: int, size: int) -> tuple[int, int]:
+    try:
+        start = os.lseek(file, offset, os.SEEK_DATA)
+        return start, os.lseek(file, start, os.SEEK_HOLE)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return size, size

@@ -1,0 +1,286 @@
+"""What one node has written but not synced, and what a power loss does to it.
+
+1. Nothing is discarded that a correct program may rely on. A file is rolled back only to a content
+   that it had at or after its last sync; if that is unknown, it is left alone, and the evidence
+   says so.
+2. A file is watched from the moment before the node first opens it for writing. Comparing it with
+   a copy finds all changes, also those through ``mmap``, so that most writes need no attention.
+3. The cache outlives the node's processes. What others change while the node is down is durable.
+4. A loss has taken effect only if it reached the node's *data*, and all of them: the files that the
+   node has written while it served. A lock file proves nothing about a log that lies elsewhere.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import stat
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from itertools import chain
+from pathlib import Path
+from typing import Final
+
+from hearsay.base.mounts import mounted_in, walk
+from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
+from hearsay.nemesis.disks.power.entries import DurableEntries
+from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
+from hearsay.nemesis.effects import Evidence, Tearing
+
+_BEHIND: Final = "synced too often to be followed"
+_UNSEEN: Final = "not seen being opened"
+_SHARED: Final = "has a name outside the node's directory"
+_OUTSIDE: Final = "outside the node's directory, or mounted there"
+_NAMED_MAX: Final = 4
+
+
+class PageCache:
+    """The unsynced state of the files below one directory.  It is not thread-safe."""
+
+    def __init__(
+        self,
+        directory: Path,
+        is_chosen: Callable[[Path], bool],
+        clock: Callable[[], float],
+        *,
+        loses_entries: bool,
+    ) -> None:
+        """Begin with nothing unsynced.
+
+        Args:
+            directory: Absolute and resolved. The copies are kept in its parent.
+            is_chosen: Returns whether a file may hold data, wherever it lies.
+            clock: Returns seconds.
+            loses_entries: Whether creations, renames and deletions need a sync of their directory.
+        """
+        self._directory = directory
+        self._is_chosen = is_chosen
+        self._clock = clock
+        self._entries = DurableEntries(directory) if loses_entries else None
+        self._copies: dict[Inode, DurableCopy] = {}
+        self._uncopied: dict[Inode, str] = {}
+        """The reason for each file of which no copy could be made."""
+        self._creating: set[Path] = set()
+        self._outside: set[Path] = set()
+        """The files out of reach that the node has opened for writing."""
+        self._data: set[Path] = set()
+        self._serves_since = 0.0
+        self._at_rest: Mapping[Inode, object] | None = {}
+        """While the node is down: the marks by which to see whether a file is changed."""
+
+    @property
+    def watched(self) -> Collection[Inode]:
+        return tuple(self._copies)
+
+    def wake(self, now: datetime) -> None:
+        """Call this just before the node starts."""
+        self.rest()
+        for inode, marks in (self._at_rest or {}).items():
+            if marks != self._marks(inode):
+                self._copies.pop(inode).close()
+        self._at_rest, self._uncopied = None, {}
+        self.serve(now)
+        if self._entries is not None:
+            self._entries.wake()
+
+    def serve(self, now: datetime) -> None:
+        """Note that the node's start is over: what it writes from ``now`` on is data."""
+        self._serves_since = now.timestamp()
+
+    def rest(self) -> None:
+        """Call this when the node is dead, before anybody else touches its files."""
+        if self._at_rest is None:
+            self.find_created()
+            self._creating.clear()
+            self._settle()
+            self._at_rest = {inode: self._marks(inode) for inode in self._copies}
+            self._data.update(filter(self._holds_data, (*walk(self._directory), *self._outside)))
+            if self._entries is not None:
+                self._entries.rest()
+
+    def open(self, path: Path, *, creates: bool) -> None:
+        """Note that the node is about to open ``path`` for writing."""
+        if not path.is_relative_to(self._directory):
+            self._outside.add(path)
+        elif (status := status_of(path)) is not None:
+            self._watch(path, status, is_new=False)
+        elif creates and status_of(path.parent) is not None:
+            self._creating.add(path)
+
+    def find_created(self) -> None:
+        """Watch the files that have come into being; call this before noting any other call."""
+        for path in tuple(self._creating):
+            if (status := status_of(path)) is not None:
+                self._creating.remove(path)
+                self._watch(path, status, is_new=True)
+
+    def name(self, old: Path, new: Path, *, moves: bool) -> None:
+        """Note that the node is about to rename or link a file."""
+        # What appears there now is not a new, empty file.
+        self._creating = {path for path in self._creating if not path.is_relative_to(new)}
+        if old in self._outside:
+            self._outside.add(new)
+        if moves and self._entries is not None and self._is_within_reach(new):
+            self._entries.move(old, new)
+
+    def change(self, inode: Inode, how: Callable[[DurableCopy], None]) -> None:
+        """Apply ``how`` to the copy of a file, if it is watched."""
+        if inode in self._copies:
+            with self._trying(inode):
+                how(self._copies[inode])
+
+    def sync(self, files: Iterable[Inode], *, at_any_cost: bool) -> None:
+        """Count the files as synced.  A copy that is too dear just now is left for ``catch_up``."""
+        for inode in files:
+            if (copy := self._copies.get(inode)) is not None:
+                copy.is_behind = True
+                if at_any_cost or copy.is_affordable(self._clock()):
+                    with self._trying(inode):
+                        copy.update(self._clock())
+
+    def sync_directory(self, directory: Inode | None) -> None:
+        """Count the entries of one directory as synced, or with ``None`` those of all."""
+        if self._entries is None:
+            return
+        if directory is None:
+            self._entries.sync_all()
+        else:
+            self._entries.sync(directory)
+
+    def is_behind(self, inode: Inode) -> bool:
+        return inode in self._copies and self._copies[inode].is_behind
+
+    def catch_up(self, *, at_any_cost: bool = False) -> None:
+        """Make the copies that were put off, and drop those of deleted files; call this often."""
+        self.sync(filter(self.is_behind, self.watched), at_any_cost=at_any_cost)
+        if self._at_rest is not None:
+            return
+        self._settle()
+        if self._entries is not None:
+            self._entries.forget_deleted()
+        for inode in self.watched:
+            may_return = self._entries is not None and inode in self._entries
+            if not may_return and not os.fstat(self._copies[inode].pin).st_nlink:
+                self._copies.pop(inode).close()
+
+    def lose(self, torn: Tearing, rng: random.Random) -> Evidence:
+        """Discard what the dead node had not synced. All that remains is durable."""
+        self.rest()
+        undone: Sequence[Path] = ()
+        originals: Mapping[Inode, Inode] = {}
+        if self._entries is not None:
+            undone, originals = self._entries.roll_back(self._is_chosen)
+        losses: dict[Path, Loss | None] = {}
+        left_alone = defaultdict(list)
+        for path, found, is_shared in self._files():
+            inode = originals.get(found, found)
+            if inode not in self._copies:
+                if path in self._data:
+                    left_alone[self._uncopied.get(inode, _UNSEEN)].append(path)
+            elif is_shared or self.is_behind(inode):
+                left_alone[_SHARED if is_shared else _BEHIND].append(path)
+            else:
+                losses[path] = self._copies[inode].roll_back(path, torn, rng)
+        for path in sorted(self._data & self._outside):
+            if path.exists() and not self._is_within_reach(path):
+                left_alone[_OUTSIDE].append(path)
+        did = self._evidence(losses, undone, left_alone)
+        self.close()
+        return did
+
+    def close(self) -> None:
+        """Count everything as durable, and free the copies.  The node must be dead."""
+        while self._copies:
+            self._copies.popitem()[1].close()
+        self._at_rest, self._data, self._outside = {}, set(), set()
+        if self._entries is not None:
+            self._entries.close()
+
+    def _is_within_reach(self, path: Path) -> bool:
+        if not path.is_relative_to(self._directory):
+            return False
+        return not any(map(path.is_relative_to, mounted_in(self._directory)))
+
+    def _holds_data(self, path: Path) -> bool:
+        if (status := status_of(path)) is None or not stat.S_ISREG(status.st_mode):
+            return False
+        is_written = status.st_size > 0 and status.st_mtime > self._serves_since
+        return is_written and self._is_chosen(path)
+
+    def _settle(self) -> None:
+        for inode in self.watched:
+            self.change(inode, DurableCopy.settle)
+
+    def _watch(self, path: Path, status: os.stat_result, *, is_new: bool) -> None:
+        inode = inode_of(status)
+        if stat.S_ISREG(status.st_mode) and inode not in self._copies:
+            with self._trying(inode):
+                if not self._is_within_reach(path):
+                    self._outside.add(path)
+                    return
+                copy = DurableCopy(path, self._directory.parent)
+                if inode_of(os.fstat(copy.pin)) != inode:  # Another thread has just replaced it.
+                    copy.close()
+                    return
+                self._copies[inode] = copy
+                if not is_new:
+                    copy.update(self._clock())
+
+    @contextmanager
+    def _trying(self, inode: Inode) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            self._uncopied[inode] = f"no copy could be made: {error.strerror}"
+            if inode in self._copies:
+                self._copies.pop(inode).close()
+
+    def _marks(self, inode: Inode) -> object:
+        status = os.fstat(self._copies[inode].pin)
+        return status.st_size, status.st_mtime_ns
+
+    def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
+        """Yield each chosen file once, and whether it has a name elsewhere, too."""
+        found, names = walk(self._directory), defaultdict(list)
+        for path in sorted(found):
+            if stat.S_ISREG(found[path].st_mode):
+                names[inode_of(found[path])].append(path)
+        for inode, paths in names.items():
+            if chosen := list(filter(self._is_chosen, paths)):
+                yield chosen[0], inode, found[chosen[0]].st_nlink > len(paths)
+
+    def _evidence(
+        self,
+        losses: Mapping[Path, Loss | None],
+        undone: Sequence[Path],
+        left_alone: Mapping[str, Sequence[Path]],
+    ) -> Evidence:
+        lost = {path: loss for path, loss in losses.items() if loss is not None}
+        hit = [path for path in sorted(lost, key=lambda path: -lost[path].lost) if lost[path].lost]
+        said = []
+        if hit:
+            count = sum(loss.lost for loss in lost.values())
+            unsynced = sum(loss.unsynced for loss in lost.values())
+            said.append(f"lost {count:,} of {unsynced:,} unsynced sectors of {self._list(hit)}")
+        if resized := [path for path in lost if not lost[path].lost]:
+            said.append(f"lost the new size of {self._list(resized)}")
+        if undone:
+            said.append(f"lost the changes to the names {self._list(undone)}")
+        reached = self._data & {*losses, *undone}
+        missed = self._data.intersection(chain.from_iterable(left_alone.values()))
+        if not said:
+            why = "all was synced" if reached else "no data that it wrote were within reach"
+            said.append(f"lost nothing, because {why}")
+        elif not reached:
+            said.append("had written no data since its start")
+        said += [f"kept {self._list(paths)} ({why})" for why, paths in left_alone.items()]
+        return Evidence(
+            f"{self._directory.name} {', and '.join(said)}", bool(reached and not missed)
+        )
+
+    def _list(self, paths: Sequence[Path]) -> str:
+        prefix = f"{self._directory}/"
+        named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_NAMED_MAX])
+        return named + f" and {len(paths) - _NAMED_MAX:,} more" * (len(paths) > _NAMED_MAX)

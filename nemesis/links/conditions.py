@@ -1,0 +1,359 @@
+"""The conditions that a fault can impose on a one-way link, and their random effects.
+
+A condition is imposed on links and lifted again. Several may be active at the same time, and their
+effects combine. In live runs, proxies apply them to connections, bytes and calls. Simulated runs
+apply them to messages. Both draw their random numbers here.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Sequence
+from enum import Enum
+from typing import Final, NamedTuple, TypeAlias, assert_never
+
+from msgspec import Struct
+
+from hearsay.base.errors import WrongField
+from hearsay.base.names import MS, Nanos
+
+JITTERS_MAX: Final = 100.0
+"""The cap on exponential and Pareto delays: they add at most this many times the jitter."""
+PARETO_SHAPE: Final = 2.0
+STRAGGLE_MAX_NS: Final = Nanos(500 * MS)
+OVERTAKEN_MAX_NS: Final = Nanos(1_000 * MS)
+"""The longest time for which a call is held back, waiting for the next one to overtake it."""
+UNAVAILABLE: Final = 14
+
+
+class Distribution(Enum):
+    """The distribution of a latency around its base. A drawn latency is never below 0.
+
+    ``UNIFORM``: base ± jitter. ``NORMAL``: the jitter is the standard deviation. ``EXPONENTIAL``: a
+    random delay whose mean is the jitter is added to the base. ``PARETO``: likewise, but the delay
+    is heavy-tailed (a Lomax distribution of shape 2, with infinite variance).
+    """
+
+    UNIFORM = "uniform"
+    NORMAL = "normal"
+    EXPONENTIAL = "exponential"
+    PARETO = "pareto"
+
+
+class Cut(Struct, frozen=True, tag_field="condition", tag="cut"):
+    """A link that silently drops everything (a blackhole): neither end gets an error."""
+
+
+class Refusing(Struct, frozen=True, tag_field="condition", tag="refuse"):
+    """A link that breaks its open connections and refuses new ones, with visible errors."""
+
+
+class Slow(Struct, frozen=True, tag_field="condition", tag="slow"):
+    """A link with extra latency. The order within a connection is kept."""
+
+    latency_ns: Nanos
+    jitter_ns: Nanos = Nanos(0)
+    distribution: Distribution = Distribution.UNIFORM
+
+    def __post_init__(self) -> None:
+        _above_0("latency_ns", self.latency_ns)
+        if not 0 <= self.jitter_ns <= self.latency_ns:
+            raise WrongField("jitter_ns", f"{self.jitter_ns} is not in 0..{self.latency_ns}")
+
+
+class Throttled(Struct, frozen=True, tag_field="condition", tag="throttle"):
+    """A link with a limit on its bandwidth, shared by all its connections."""
+
+    bytes_per_s: int
+
+    def __post_init__(self) -> None:
+        _above_0("bytes_per_s", self.bytes_per_s)
+
+
+class HalfOpen(Struct, frozen=True, tag_field="condition", tag="half-open"):
+    """A link whose existing connections are closed at the target without the source learning of it.
+
+    Data that the source sends on them are lost. New connections work.
+    """
+
+
+class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
+    """A link that delays the closing of each connection by ``latency_ns``."""
+
+    latency_ns: Nanos
+
+    def __post_init__(self) -> None:
+        _above_0("latency_ns", self.latency_ns)
+
+
+class Crowded(Struct, frozen=True, tag_field="condition", tag="limit"):
+    """A limit on the number of connections from a link's source to its target.
+
+    Further connections are refused, so the source gets an error. If more exist when the limit is
+    imposed, the newest are broken.
+    """
+
+    connections_max: int
+
+    def __post_init__(self) -> None:
+        _above_0("connections_max", self.connections_max)
+
+
+class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
+    """A link that is cut and restored again and again.
+
+    Time is divided into periods of ``period_ns``, numbered from 0 when the condition is imposed.
+    The link is cut during period ``p`` if ``p % turns == turn``.
+    """
+
+    period_ns: Nanos
+    turn: int = 0
+    turns: int = 2
+
+    def __post_init__(self) -> None:
+        _above_0("period_ns", self.period_ns)
+        if not 0 <= self.turn < self.turns:
+            raise WrongField("turn", f"{self.turn} is not in 0..{self.turns - 1}")
+
+    def cuts_in(self, period: int) -> bool:
+        """Return whether the link is cut in this period, counted from 0."""
+        return period % self.turns == self.turn
+
+
+class Lossy(Struct, frozen=True, tag_field="condition", tag="lossy"):
+    """Random loss, repetition and delay of calls, as on a bad network.
+
+    Attributes:
+        loss: Probability that a request, or a reply, is lost.
+        duplication: Probability that a request arrives twice.
+        straggling: Probability that a request, or a reply, is delayed so that others overtake it.
+    """
+
+    loss: float = 0.0
+    duplication: float = 0.0
+    straggling: float = 0.0
+
+    def __post_init__(self) -> None:
+        for name in ("loss", "duplication", "straggling"):
+            _probability(name, getattr(self, name))
+
+
+class RpcFaultKind(Enum):
+    """The ways in which a fault can affect a single call.
+
+    ``DROP_REPLY``: the target executes the call, but the source never gets the answer. ``REORDER``:
+    the next call overtakes this one. ``FAIL``: the call is answered with an error status and never
+    reaches the target.
+    """
+
+    DROP_REQUEST = "drop-request"
+    DROP_REPLY = "drop-reply"
+    DUPLICATE = "duplicate"
+    DELAY = "delay"
+    REORDER = "reorder"
+    FAIL = "fail"
+
+
+class RpcFault(Struct, frozen=True, tag_field="condition", tag="calls"):
+    """A condition that hits single RPCs on a link, each at random.
+
+    Attributes:
+        how: The effect on a call that is hit.
+        methods: The names of the affected RPC methods, such as "HeartbeatRPC"; empty means all.
+        probability: Probability that a call is hit, independently of the others.
+        latency_ns: The longest delay if ``how`` is ``DELAY``; delays are uniform from 0 to this.
+        status: The gRPC status code with which ``FAIL`` answers.
+    """
+
+    how: RpcFaultKind
+    methods: tuple[str, ...] = ()
+    probability: float = 1.0
+    latency_ns: Nanos = STRAGGLE_MAX_NS
+    status: int = UNAVAILABLE
+
+    def __post_init__(self) -> None:
+        _probability("probability", self.probability)
+        _above_0("latency_ns", self.latency_ns)
+        if not 1 <= self.status <= 16:
+            raise WrongField("status", f"{self.status} is not a gRPC error code (1..16)")
+
+
+CallCondition: TypeAlias = Lossy | RpcFault
+"""The conditions that act on single RPCs.  They need a proxy that parses the traffic."""
+Condition: TypeAlias = (
+    Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
+)
+
+
+def describe_condition(condition: Condition) -> str:
+    """Describe the condition for people, for example "slower by 60 ± 20 ms (pareto)"."""
+    match condition:
+        case Cut():
+            return "cut"
+        case Refusing():
+            return "connections refused"
+        case Slow(latency_ns=latency_ns, jitter_ns=jitter_ns, distribution=distribution):
+            span = f"slower by {latency_ns / 1e6:g} ± {jitter_ns / 1e6:g} ms"
+            plain = distribution is Distribution.UNIFORM
+            return span if plain else f"{span} ({distribution.value})"
+        case Throttled(bytes_per_s=bytes_per_s):
+            return f"limited to {bytes_per_s:,} bytes/s"
+        case HalfOpen():
+            return "connections closed on one side only"
+        case SlowClose(latency_ns=latency_ns):
+            return f"disconnects are noticed {latency_ns / 1e6:g} ms late"
+        case Crowded(connections_max=most):
+            return f"at most {most} connection{'s' * (most != 1)}"
+        case Flapping(period_ns=period_ns, turns=turns):
+            return f"cut for {period_ns / 1e6:g} ms out of every {turns * period_ns / 1e6:g} ms"
+        case Lossy(loss=loss, duplication=twice, straggling=late):
+            shares = (("lost", loss), ("repeated", twice), ("delayed", late))
+            chances = ", ".join(f"{what} ({share:.0%})" for what, share in shares if share)
+            return f"messages {chances or 'unharmed'}"
+        case RpcFault():
+            return _describe_rpc_fault(condition)
+        case _:
+            assert_never(condition)
+
+
+RPC_FAULT_PHRASES: Final = {
+    RpcFaultKind.DROP_REQUEST: "never arrive",
+    RpcFaultKind.DROP_REPLY: "are executed, but not answered",
+    RpcFaultKind.DUPLICATE: "arrive twice",
+    RpcFaultKind.DELAY: "are delayed",
+    RpcFaultKind.REORDER: "are overtaken by the next call",
+    RpcFaultKind.FAIL: "fail",
+}
+"""The words that describe the effect of each ``RpcFaultKind`` on calls."""
+
+
+def _describe_rpc_fault(rpc_fault: RpcFault) -> str:
+    share = "" if rpc_fault.probability == 1 else f"{rpc_fault.probability:.0%} of "
+    which = f"{', '.join(rpc_fault.methods) or 'all'} calls"
+    more = ""
+    if rpc_fault.how is RpcFaultKind.DELAY:
+        more = f" by at most {rpc_fault.latency_ns / 1e6:g} ms"
+    elif rpc_fault.how is RpcFaultKind.FAIL:
+        more = f" with status {rpc_fault.status}"
+    return f"{share}{which} {RPC_FAULT_PHRASES[rpc_fault.how]}{more}"
+
+
+# --- random draws ----------------------------------------------------------------
+
+Draw: TypeAlias = Callable[[], float]
+"""Returns a random number, uniform in [0, 1)."""
+
+
+def drawn_latency(slow: Slow, draw: Draw) -> int:
+    """Draw the latency that a slow link adds to one message, in nanoseconds."""
+    latency, jitter = slow.latency_ns, slow.jitter_ns
+    if not jitter:
+        return latency
+    match slow.distribution:
+        case Distribution.UNIFORM:
+            return latency + int(jitter * (2 * draw() - 1))
+        case Distribution.NORMAL:
+            # Box-Muller transform. 1 - draw() is never 0, so its logarithm exists.
+            normal = math.sqrt(-2 * math.log(1 - draw())) * math.cos(math.tau * draw())
+            return max(0, latency + int(jitter * normal))
+        case Distribution.EXPONENTIAL:
+            return latency + int(jitter * min(JITTERS_MAX, -math.log(1 - draw())))
+        case Distribution.PARETO:
+            excess = (1 - draw()) ** (-1 / PARETO_SHAPE) - 1
+            return latency + int(jitter * min(JITTERS_MAX, (PARETO_SHAPE - 1) * excess))
+        case _:
+            assert_never(slow.distribution)
+
+
+class Fate(NamedTuple):
+    """The effect of a link's conditions on one request or reply.
+
+    Attributes:
+        lost: It never arrives.
+        copies: The number of times that it arrives.
+        late_ns: The time by which it is delayed.
+        how: The ``RpcFaultKind`` that hit the call, such as ``DROP_REPLY``; ``None`` if none did.
+        status: The gRPC status code with which it fails; 0 if it does not.
+    """
+
+    lost: bool = False
+    copies: int = 1
+    late_ns: int = 0
+    how: RpcFaultKind | None = None
+    status: int = 0
+
+
+UNHARMED: Final = Fate()
+
+
+def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw) -> Fate:
+    """Decide at random what happens to one call of ``method`` on a link with these conditions.
+
+    The conditions are tried in order, and only the first one that hits the call applies.
+    """
+    for condition in conditions:
+        match condition:
+            case Lossy(duplication=twice):
+                fate = _fate_under(condition, draw)
+                if not fate.lost and draw() < twice:
+                    fate = fate._replace(copies=2)
+            case RpcFault():
+                fate = _hit_by_rpc_fault(condition, method, draw)
+            case _:
+                assert_never(condition)
+        if fate != UNHARMED:
+            return fate
+    return UNHARMED
+
+
+def fate_of_reply(conditions: Sequence[CallCondition], draw: Draw) -> Fate:
+    """Decide at random what happens to one reply on a link with these conditions."""
+    for condition in conditions:
+        if isinstance(condition, Lossy):
+            fate = _fate_under(condition, draw)
+            if fate != UNHARMED:
+                return fate
+    return UNHARMED
+
+
+def _fate_under(lossy: Lossy, draw: Draw) -> Fate:
+    if draw() < lossy.loss:
+        return Fate(lost=True)
+    if draw() < lossy.straggling:
+        return Fate(late_ns=int(STRAGGLE_MAX_NS * draw()))
+    return UNHARMED
+
+
+def _hit_by_rpc_fault(rpc_fault: RpcFault, method: str, draw: Draw) -> Fate:
+    if not concerns(rpc_fault.methods, method):
+        return UNHARMED
+    if rpc_fault.probability < 1 and draw() >= rpc_fault.probability:
+        return UNHARMED
+    how = rpc_fault.how
+    match how:
+        case RpcFaultKind.DROP_REQUEST:
+            return Fate(lost=True, how=how)
+        case RpcFaultKind.DROP_REPLY | RpcFaultKind.REORDER:
+            return Fate(how=how)
+        case RpcFaultKind.DUPLICATE:
+            return Fate(copies=2, how=how)
+        case RpcFaultKind.DELAY:
+            return Fate(late_ns=int(rpc_fault.latency_ns * draw()), how=how)
+        case RpcFaultKind.FAIL:
+            return Fate(lost=True, how=how, status=rpc_fault.status)
+        case _:
+            assert_never(how)
+
+
+def concerns(methods: Collection[str], method: str) -> bool:
+    return not methods or method in methods
+
+
+def _above_0(name: str, value: int) -> None:
+    if value <= 0:
+        raise WrongField(name, f"{value} is not positive")
+
+
+def _probability(name: str, value: float) -> None:
+    if not 0 <= value <= 1:
+        raise WrongField(name, f"{value} is not in 0..1")

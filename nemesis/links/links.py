@@ -1,0 +1,187 @@
+"""Break the links of a live run: in the layer that carries them, or with the system's ``cut``."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from hearsay.base.background import in_background
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.wall_clock import pause
+from hearsay.histories.quantities import list_names
+from hearsay.nemesis.effects import CLIENTS, Evidence, Link
+from hearsay.nemesis.errors import USE_HOSTS, CannotBite
+from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
+from hearsay.nemesis.links.layer import LinkLayer
+from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.peers import connected_pairs
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes.nodes import Nodes
+from hearsay.system_under_test.system import overrides
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+
+
+class Links:
+    """The ``LinkControl`` of a live run."""
+
+    def __init__(self, layer: LinkLayer, nodes: Nodes) -> None:
+        self._layer = layer
+        self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
+        self._bypasses = _Bypasses(nodes.processes if isinstance(layer, ProxyLayer) else dict)
+
+    async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        """Apply ``condition`` to ``links`` until it is lifted.
+
+        Raises:
+            CannotBite: The fault would have no effect: it targets links between nodes, but no node
+                has ever reached another one through the harness.
+        """
+        if self._firewall.handles(links, condition):
+            await self._firewall.impose(links, condition)
+            return
+        if _between_nodes(links) and not self._layer.carries_peers:
+            otherwise = f"; or else {USE_HOSTS}" if isinstance(self._layer, ProxyLayer) else ""
+            raise CannotBite(
+                "no node has ever reached another one through Hearsay's network; the system must"
+                f" use the addresses of Node.address_of() or Node.peers{otherwise}"
+            )
+        await self._layer.impose(links, condition)
+        self._bypasses.begin(links, condition)
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        if self._firewall.handles(links, condition):
+            return await self._firewall.lift(links, condition)
+        bypassed = await self._bypasses.end(links, condition)
+        did = await self._layer.lift(links, condition)
+        return bypassed or did
+
+    async def reset(self, links: Collection[Link]) -> Evidence:
+        return await self._layer.reset(links)
+
+    async def heal(self) -> str:
+        await self._firewall.heal()
+        return await self._layer.heal()
+
+    def expect_silence(self, node: str) -> None:
+        self._layer.expect_silence(node)
+
+    def was_silent(self, node: str) -> bool | None:
+        return self._layer.was_silent(node)
+
+    async def look(self) -> None:
+        """Look for nodes that talk past the proxies; call this often."""
+        await self._bypasses.look()
+
+
+def _between_nodes(links: Collection[Link]) -> bool:
+    return all(CLIENTS not in {link.source, link.target} for link in links)
+
+
+@dataclass(slots=True)
+class _Rule:
+    links: frozenset[Link]
+    condition: Condition
+    cuts_now: bool
+
+
+class _Firewall:
+    """Keeps exactly those links cut that some active partition cuts.
+
+    ``heal`` restores all links, so when one of several partitions ends, the others are cut anew.
+    """
+
+    def __init__(self, guarded: GuardedSystem, nodes: Callable[[], Sequence[Node]]) -> None:
+        """Use the methods of ``guarded``; if one of them fails, the run is told to heal and end."""
+        self._guarded = guarded
+        self._nodes = nodes
+        self._rules: list[_Rule] = []
+        self._severed: set[Link] = set()
+        self._periods: dict[int, asyncio.Task[None]] = {}
+        self._lock = asyncio.Lock()
+
+    def handles(self, links: Collection[Link], condition: Condition) -> bool:
+        can_cut = overrides(self._guarded.system, "cut")
+        return can_cut and _between_nodes(links) and isinstance(condition, Cut | Flapping)
+
+    async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        cuts_now = not isinstance(condition, Flapping) or condition.cuts_in(0)
+        self._rules.append(_Rule(frozenset(links), condition, cuts_now))
+        if isinstance(condition, Flapping) and condition.period_ns not in self._periods:
+            self._periods[condition.period_ns] = in_background(self._flap(condition.period_ns))
+        await self._enforce()
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        for rule in self._rules:
+            if (rule.links, rule.condition) == (frozenset(links), condition):
+                self._rules.remove(rule)
+                break
+        await self._enforce()
+        return Evidence("restored the links with heal()", effect=bool(links))
+
+    async def heal(self) -> None:
+        self._rules.clear()
+        await self._enforce()
+        while self._periods:
+            self._periods.popitem()[1].cancel()
+
+    async def _flap(self, period_ns: int) -> None:
+        """Let all conditions with this period take their turns, by one clock."""
+        for period in itertools.count(1):
+            await pause(period_ns / 1e9)
+            for rule in self._rules:
+                if isinstance(rule.condition, Flapping) and rule.condition.period_ns == period_ns:
+                    rule.cuts_now = rule.condition.cuts_in(period)
+            await self._enforce()
+
+    async def _enforce(self) -> None:
+        async with self._lock:
+            wanted = {link for rule in self._rules if rule.cuts_now for link in rule.links}
+            nodes = {node.name: node for node in self._nodes()}
+            try:
+                if self._severed - wanted:
+                    await self._guarded.order("heal")
+                    self._severed.clear()
+                for link in sorted(wanted - self._severed):
+                    self._severed.add(link)  # Beforehand: a cut that fails may be half done.
+                    await self._guarded.order("cut", nodes[link.source], nodes[link.target])
+            except UserCodeFailed as error:
+                self._guarded.blame_fault(str(error).removeprefix("--system: "))
+
+
+class _Bypasses:
+    """Records for each active condition which of its links were seen to be bypassed.
+
+    Some systems meet at the addresses that Hearsay gives them, and then tell each other the ports
+    on which they really listen.  A cut then drops a few greetings, while all data keep flowing.
+    """
+
+    def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
+        """Store ``roots``, a callback that maps each running node to its top process's PID."""
+        self._roots = roots
+        self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
+
+    def begin(self, links: Collection[Link], condition: Condition) -> None:
+        self._seen.setdefault((frozenset(links), condition), set())
+
+    async def look(self) -> None:
+        """Look at the sockets of the nodes, if any condition is active."""
+        if self._seen and len(roots := self._roots()) > 1:
+            direct = {Link(*pair) for pair in await asyncio.to_thread(connected_pairs, roots)}
+            for (links, _), seen in self._seen.items():
+                seen.update(links & direct)
+
+    async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
+        """Look a last time; return why the condition does not count, or ``None`` if it does."""
+        await self.look()
+        seen = self._seen.pop((frozenset(links), condition), ())
+        pairs = sorted({" and ".join(sorted((link.source, link.target))) for link in seen})
+        if not pairs:
+            return None
+        return Evidence(
+            f"{list_names(pairs)} were connected past the proxies; nodes must advertise the"
+            " addresses of Node.address_of(), not their own ports; or else "
+            f"{USE_HOSTS}",
+            effect=False,
+        )

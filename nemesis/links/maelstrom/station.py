@@ -1,0 +1,184 @@
+"""Join one node to the router: its stdin and stdout, its greeting, and the port for its clients."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, Final
+
+import msgspec
+
+from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
+from hearsay.nemesis.links.maelstrom.stream import LineStream
+from hearsay.nemesis.links.proxy.connection import Address
+from hearsay.system_under_test.nodes.child import ChildProcess
+
+GREETING_MAX_S: Final = 10.0
+GREETING_MAX_S_PER_NODE: Final = 0.3
+"""What each node adds to that time: all of them start at once, and share the processors."""
+
+
+class Station:
+    """The router's end of one node, through all its lives.
+
+    The node's port is open from when it has answered all greetings until its stdout ends. So it
+    looks like any server to those who start, probe and kill it. A client sends and gets bodies
+    there, one a line. A node that breaks the protocol is ended, with the reason.
+    """
+
+    def __init__(
+        self,
+        router: Router,
+        name: str,
+        address: Address,
+        greetings: Sequence[dict[str, Any]],
+        nodes: int,
+    ) -> None:
+        """Prepare to greet the node ``name`` at each start; ``nodes`` is the number of all."""
+        self._loop = asyncio.get_running_loop()
+        self._router = router
+        self._name = name
+        self._address = address
+        self._greetings = greetings
+        self._greeting_max_s = GREETING_MAX_S + GREETING_MAX_S_PER_NODE * nodes
+        self._process: ChildProcess | None = None
+        self._stream: LineStream | None = None
+        self._early: list[Message] | None = []
+        """The messages that wait until the node has spoken, and so has read its ``init``."""
+        self._greeter = ""
+        self._answered = 0
+        self._deadline: asyncio.TimerHandle | None = None
+        self._listener: socket.socket | None = None
+        self._clients: set[LineStream] = set()
+        self._has_forwarded = False
+        router.inboxes[name] = self._deliver
+
+    @contextmanager
+    def pipes(self, process: ChildProcess) -> Iterator[tuple[int, int]]:
+        """Yield the stdin and stdout for the next start of ``process``, and greet it there."""
+        if self._stream is not None:
+            self.close()
+            self._early = []
+        (stdin, sink), (source, stdout) = os.pipe(), os.pipe()
+        self._process = process
+        self._stream = LineStream(source, sink, self._hear, self._hang_up)
+        self._greeter, self._answered = self._router.add_client(lambda _: False), 0
+        self._greet()
+        self._deadline = self._loop.call_later(self._greeting_max_s, self._give_up)
+        try:
+            yield stdin, stdout
+        finally:
+            self._deadline.cancel()
+            os.close(stdin)
+            os.close(stdout)
+
+    def close(self) -> None:
+        if self._stream is not None:
+            self._stream.close()
+
+    def _deliver(self, message: Message) -> bool:
+        if self._early is not None:
+            self._early.append(message)
+            return True
+        return self._write(message)
+
+    def _write(self, message: Message) -> bool:
+        return self._stream is not None and self._stream.send(msgspec.json.encode(message))
+
+    def _hear(self, line: bytes) -> None:
+        try:
+            message = self._router.parse(line)
+            if message.dest == self._greeter:
+                self._router.register(self._name, message)
+                self._take_answer(message)
+            else:
+                self._router.send(self._name, message)
+        except BadMessage as problem:
+            self._reject(str(problem))
+            return
+        if message.src != self._name and not self._has_forwarded:
+            assert self._process is not None
+            self._has_forwarded = True
+            self._process.note(
+                f"{self._name} sends in the name of {message.src}; such messages are delivered,"
+                f" but suffer the faults of {self._name}'s links"
+            )
+        early, self._early = self._early, None
+        for waiting in early or ():
+            self._write(waiting)
+
+    def _greet(self) -> None:
+        number = self._answered + 1
+        greeting = message_of(
+            self._greeter, self._name, {**self._greetings[self._answered], "msg_id": number}
+        )
+        self._router.register(self._greeter, greeting)
+        self._write(greeting)
+
+    def _take_answer(self, message: Message) -> None:
+        """Go on after an answer to a greeting; raise ``BadMessage`` if it is the wrong one."""
+        if self._answered == len(self._greetings):
+            return
+        asked, number = self._greetings[self._answered]["type"], self._answered + 1
+        answer: dict[str, Any] = {}
+        with suppress(ValueError):
+            answer = message.fields
+        if answer.get("in_reply_to") in range(1, number):
+            return  # An earlier greeting is answered again.
+        if (answer.get("type"), answer.get("in_reply_to")) != (f"{asked}_ok", number):
+            raise BadMessage(
+                f'must answer {asked} with "type": "{asked}_ok" and "in_reply_to": {number}, but'
+                f" answered {quote(bytes(message.body))}"
+            )
+        self._answered = number
+        if number < len(self._greetings):
+            self._greet()
+        else:
+            self._listener = socket.create_server(self._address)
+            self._listener.setblocking(False)
+            self._loop.add_reader(self._listener, self._accept, self._listener)
+
+    def _give_up(self) -> None:
+        assert self._process is not None
+        if self._process.paused:
+            self._deadline = self._loop.call_later(self._greeting_max_s, self._give_up)
+        elif self._answered < len(self._greetings):
+            self._reject(
+                f"did not answer {self._greetings[self._answered]['type']} within"
+                f" {self._greeting_max_s:.0f} s; it must print its answer on stdout as one line,"
+                " with the request's src as dest, and flush"
+            )
+
+    def _reject(self, problem: str) -> None:
+        assert self._process is not None
+        self._process.reject(problem)
+        self.close()
+
+    def _accept(self, listener: socket.socket) -> None:
+        try:
+            connection, _ = listener.accept()
+        except (BlockingIOError, ConnectionError):
+            return
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        name = ""
+
+        def ask(body: bytes) -> None:
+            nonlocal name  # A probe of the port never asks, and so uses up no name.
+            name = name or self._router.add_client(lambda answer: stream.send(bytes(answer.body)))
+            self._router.send(name, Message(name, self._name, msgspec.Raw(body)))
+
+        sink = os.dup(connection.fileno())
+        stream = LineStream(connection.detach(), sink, ask, lambda: self._clients.remove(stream))
+        self._clients.add(stream)
+
+    def _hang_up(self) -> None:
+        self._early = None
+        if self._listener is not None:
+            self._loop.remove_reader(self._listener)
+            self._listener.close()
+            self._listener = None
+        for client in list(self._clients):
+            client.close()

@@ -1,0 +1,231 @@
+"""The proxy layer: a proxy for every pair that communicates, and the faults on their links."""
+
+from __future__ import annotations
+
+import random
+import socket
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Final, TypeAlias, assert_never
+
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.errors import UnknownNode
+from hearsay.nemesis.links.conditions import (
+    Condition,
+    Crowded,
+    Cut,
+    Flapping,
+    HalfOpen,
+    Lossy,
+    Refusing,
+    RpcFault,
+    Slow,
+    SlowClose,
+    Throttled,
+)
+from hearsay.nemesis.links.gate import Gate
+from hearsay.nemesis.links.layer import LinkLayer
+from hearsay.nemesis.links.proxy.connection import Address
+from hearsay.nemesis.links.proxy.listener import Listener
+from hearsay.nemesis.links.proxy.tcp import Proxy
+from hearsay.system_under_test.multiplexed import Multiplexed
+
+MAIN: Final = ""
+"""The default name of a node's port ("service"), for nodes that listen on only one."""
+
+Opener: TypeAlias = Callable[[socket.socket], str | None]
+"""A function that returns which node opened an accepted socket, or ``None`` if unknown."""
+
+
+class ProxyLayer(LinkLayer):
+    """All proxies of a cluster.  Systems use it to implement ``Partitionable``.
+
+    Each node has one proxy for each of its callers: every other node, and the clients together. A
+    proxy's connections use two links: one for requests, and the opposite one for answers. So a
+    fault on the link from A to B hits the requests in A's proxy to B, and the answers in B's proxy
+    to A.
+
+    A node may have several services, each at a port of its own; they share the links of their node.
+    If nodes exchange addresses, each service needs an address that is the same for all callers
+    (``shared_address``). The layer then finds out who is connecting, and uses that caller's proxy.
+
+    After a ``Cut`` no byte is passed on, whether it was buffered here or arrives later.  The
+    receiver may still read what the operating system accepted before the cut: the content of its
+    receive buffer and, if that is full, one more segment (64 KiB at most).
+    """
+
+    def __init__(
+        self,
+        nodes: Iterable[str],
+        rng: random.Random,
+        multiplexed: Multiplexed | None = None,
+        *,
+        services: Sequence[str] = (MAIN,),
+        opener: Opener | None = None,
+        has_lines: bool = False,
+    ) -> None:
+        """Open a proxy port for each pair of a caller (a node, or the clients) and a node.
+
+        Call ``retarget`` later to say where each node really listens.
+
+        Args:
+            nodes: The names of the nodes.
+            rng: The random generator for latencies and for faults of single calls.
+            multiplexed: The parser for streams that carry many calls, if the system has such
+                streams.
+            services: The names of the services that every node has.
+            opener: A function that tells which node opened an accepted socket. It is needed if all
+                callers reach a node at one address (``shared_address``).
+            has_lines: True if nodes send each other one message per line of text.
+
+        Raises:
+            ProxyUnavailable: The operating system has run out of ports or sockets.
+        """
+        self._nodes = tuple(nodes)
+        super().__init__((*self._nodes, CLIENTS), rng)
+        self._proxies: dict[tuple[Link, str], Proxy] = {}
+        self._shared: dict[tuple[str, str], Listener] = {}
+        self._first_service = services[0]
+        self._opener = opener
+        try:
+            for service in services:
+                for link, gate in self._gates.items():
+                    if link.target != CLIENTS:
+                        back = self._gates[Link(link.target, link.source)]
+                        listens = service == services[0] or link.source == CLIENTS
+                        lines = has_lines and link.source != CLIENTS
+                        proxy = Proxy(gate, back, multiplexed, listens=listens, has_lines=lines)
+                        self._proxies[link, service] = proxy
+                for node in self._nodes if opener is not None else ():
+                    self._share(node, service, rng)
+        except BaseException:  # After any error: no listener may outlive a failed start.
+            self.close()
+            raise
+
+    def _share(self, node: str, service: str, rng: random.Random) -> None:
+        """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
+        alone = Link(node, node)
+        self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
+        admit = partial(self._admit, node, service)
+        self._shared[node, service] = Listener(f"the port {service!r} of {node}", admit)
+
+    def _admit(self, target: str, service: str, accepted: socket.socket) -> None:
+        assert self._opener is not None
+        source = self._opener(accepted) or CLIENTS
+        self._proxies[Link(source, target), service].admit(accepted)
+
+    def address(self, source: str, target: str, service: str | None = None) -> Address:
+        """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
+
+        The address stays the same for the life of the layer. It leads to the target's first port.
+        If ``source`` is ``CLIENTS``, ``service`` may name a different port of the target.
+        """
+        return self._proxy(Link(source, target), service).address
+
+    def shared_address(self, node: str, service: str) -> Address:
+        """Return the host and port where everybody reaches ``service`` of ``node``."""
+        return self._shared[node, service].address
+
+    def retarget(self, node: str, host: str, port: int, service: str | None = None) -> None:
+        """Record that ``node`` listens at ``host`` (an IPv4 address) and ``port`` from now on.
+
+        ``service`` names the service that listens there; ``None`` means all services of the node.
+        """
+        for proxy in self._toward(node, service):
+            proxy.retarget(host, port)
+
+    @property
+    def connections(self) -> int:
+        return sum(proxy.connections for proxy in self._proxies.values())
+
+    def _reset(self, gates: Sequence[Gate]) -> int:
+        return sum(proxy.reset() for proxy in self._carrying(gates))
+
+    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
+        """Make ``condition`` take effect.
+
+        A ``Cut`` is silent: connections are still accepted. While the link from caller to server is
+        cut, the proxy does not connect to the server; while the link back is cut, it discards the
+        server's data. A condition that drops or delays single RPCs first breaks all connections
+        that are not yet being parsed, because parsing must start at a connection's first byte.
+        """
+        for gate in gates:
+            gate.impose(condition)
+        carrying = self._carrying(gates)
+        match condition:
+            case Cut():
+                for proxy in carrying:
+                    proxy.drop_held()
+            case Refusing() | Crowded():
+                for proxy in carrying:
+                    proxy.thin_out()
+            case HalfOpen():
+                for gate in gates:
+                    for proxy in self._carrying([gate]):
+                        proxy.desert(gate)
+            case Lossy():
+                for proxy in carrying:
+                    proxy.tell_calls_apart()
+            case RpcFault():
+                opened = {gate.link for gate in gates}
+                for (link, _), proxy in self._proxies.items():
+                    if link in opened:
+                        proxy.tell_calls_apart()
+            case Slow() | Throttled() | SlowClose() | Flapping():
+                pass
+            case _:
+                assert_never(condition)
+
+    def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
+        """Lift ``condition``, and deliver delayed data now.
+
+        A connection is reset if it lost data, or if it was opened or closed at one end during a
+        cut; other connections stay open.
+        """
+        carrying = self._carrying(gates)
+        self._accept_shared()
+        for proxy in carrying:
+            proxy.swallow_pending()
+        for gate in gates:
+            gate.lift(condition)
+        for proxy in carrying:
+            proxy.mend()
+
+    def _accept_shared(self) -> None:
+        """Accept all pending connections on the ports that clients and nodes share.
+
+        Call this just before a fault ends. A fault affects a connection only once we accept it, so
+        one that was opened during the fault but accepted afterwards would be unharmed.
+        """
+        for listener in self._shared.values():
+            listener.accept()
+
+    def close(self) -> None:
+        """Break all connections and stop listening.  Repeating it is harmless."""
+        super().close()
+        for listener in self._shared.values():
+            listener.close()
+        for proxy in self._proxies.values():
+            proxy.close()
+
+    def _proxy(self, link: Link, service: str | None) -> Proxy:
+        if (proxy := self._proxies.get((link, service or self._first_service))) is None:
+            raise UnknownNode(f"there is no proxy from {link.source} to {link.target}")
+        return proxy
+
+    def _toward(self, node: str, service: str | None = None) -> list[Proxy]:
+        if node not in self._nodes:
+            raise UnknownNode(f"{node!r} is not one of {', '.join(self._nodes)}")
+        return [
+            proxy
+            for (link, its_service), proxy in self._proxies.items()
+            if link.target == node and service in (None, its_service)
+        ]
+
+    def _carrying(self, gates: Iterable[Gate]) -> list[Proxy]:
+        wanted = {id(gate) for gate in gates}
+        return [
+            proxy
+            for proxy in self._proxies.values()
+            if id(proxy.forward) in wanted or id(proxy.backward) in wanted
+        ]

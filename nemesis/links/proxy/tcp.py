@@ -1,0 +1,184 @@
+"""A TCP proxy for the connections that one party opens to another."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+
+from hearsay.nemesis.links.gate import READ_MAX, Gate
+from hearsay.nemesis.links.proxy.connection import Address, Connection
+from hearsay.nemesis.links.proxy.endpoint import refuse
+from hearsay.nemesis.links.proxy.lines import LineRelay
+from hearsay.nemesis.links.proxy.listener import Listener
+from hearsay.nemesis.links.proxy.relay import ConnectionRelay
+from hearsay.system_under_test.multiplexed import Multiplexed
+
+
+class Proxy:
+    """Forwards accepted connections to a target address, which ``retarget`` can change.
+
+    A ``Gate`` holds the faults of a one-way link: ``forward`` for bytes from the caller,
+    ``backward`` for bytes to the caller. The proxy starts no task: all bytes move in callbacks of
+    the running event loop.
+    """
+
+    def __init__(
+        self,
+        forward: Gate,
+        backward: Gate,
+        multiplexed: Multiplexed | None = None,
+        *,
+        listens: bool = True,
+        has_lines: bool = False,
+    ) -> None:
+        """Listen on a free port at once, unless ``listens`` is false.
+
+        Args:
+            forward, backward: The active faults and counters of the links to the target and back.
+            multiplexed: The parser for streams that carry many calls, if there are any.
+            listens: True if the proxy has its own port; otherwise sockets are passed to ``admit``.
+            has_lines: True if each message on its connections is a line.
+
+        Raises:
+            ProxyUnavailable: The operating system has run out of ports or sockets.
+        """
+        self.forward = forward
+        self.backward = backward
+        self._multiplexed = multiplexed
+        self._has_lines = has_lines
+        self._target: Address | None = None
+        self._connections: dict[Connection, None] = {}
+        self._scratch = memoryview(bytearray(READ_MAX))
+        self._closed = False
+        purpose = f"the link from {forward.link.source} to {forward.link.target}"
+        self._listener = Listener(purpose, self.admit) if listens else None
+
+    @property
+    def address(self) -> Address:
+        """Return the host and port of the proxy's own listener."""
+        assert self._listener is not None, "a proxy made with listens=False has no address"
+        return self._listener.address
+
+    def retarget(self, host: str, port: int) -> None:
+        """Send new connections to ``port`` on ``host``, which must be an IPv4 address."""
+        self._target = (host, port)
+
+    @property
+    def connections(self) -> int:
+        return len(self._connections)
+
+    @property
+    def held_bytes(self) -> int:
+        """Return how many bytes are buffered in all connections now, in both directions."""
+        return sum(c.forward.held_bytes + c.backward.held_bytes for c in self._connections)
+
+    def drop_held(self) -> None:
+        """Drop the buffered data of all connections, in each direction whose link is cut."""
+        for connection in self._each():
+            connection.drop_held()
+
+    def desert(self, gate: Gate) -> None:
+        """Make all connections half-open: reset one end of each, and do not tell the other.
+
+        The end that is reset is the one that receives through ``gate``.
+        """
+        for connection in self._each():
+            connection.desert(gate)
+
+    def thin_out(self) -> None:
+        """Break the newest connections that exceed the link's limit, ``connections_max``."""
+        if self.forward.connections_max is not None:
+            for connection in tuple(self._connections)[self.forward.connections_max :]:
+                if not connection.must_be_silent:
+                    self._break(connection)
+
+    def tell_calls_apart(self) -> None:
+        """Break connections that are forwarded as raw bytes, so that clients open new ones.
+
+        Dropping or delaying a single RPC requires parsing the traffic, and parsing can start only
+        at a connection's first byte. If the link is cut or half-open, the connections stay until
+        that fault ends.
+        """
+        for connection in self._each():
+            if connection.relay is None:
+                connection.damaged = True
+                self._mend(connection)
+
+    def swallow_pending(self) -> None:
+        """Read and drop the data that is waiting in the sockets, just before a cut is lifted.
+
+        It would be delivered late otherwise, although it was sent during the cut.
+        """
+        if self._closed:
+            return
+        if self._listener is not None and (self.forward.cut or self.backward.cut):
+            self._listener.accept()
+        for connection in self._each():
+            for pipe in (connection.forward, connection.backward):
+                if pipe.swallows:
+                    pipe.read_pending()
+
+    def mend(self) -> None:
+        """Clean up after a fault has ended: deliver delayed data, and reset damaged connections.
+
+        A connection is *damaged* if bytes may be missing from its stream, so that it cannot go on.
+        """
+        for connection in self._each():
+            self._mend(connection)
+
+    def _mend(self, connection: Connection) -> None:
+        if not connection.damaged:
+            connection.release()
+        elif not connection.must_be_silent:
+            self._break(connection)
+
+    def reset(self) -> int:
+        """Reset all connections, and return how many there were. New ones are still accepted."""
+        count = len(self._connections)
+        for connection in self._each():
+            self._break(connection)
+        return count
+
+    def close(self) -> None:
+        """Stop listening and break all connections.  Repeating it is harmless."""
+        if self._closed:
+            return
+        self._closed = True
+        if self._listener is not None:
+            self._listener.close()
+        for connection in self._each():
+            connection.abort()
+
+    def _each(self) -> Iterator[Connection]:
+        # Iterate over a copy, because acting on a connection may close it or another one.
+        yield from tuple(self._connections)
+
+    def _break(self, connection: Connection) -> None:
+        self.forward.counts.connections_broken += 1
+        connection.abort()
+
+    def admit(self, accepted: socket.socket) -> None:
+        """Connect ``accepted`` to the target, or refuse it if ``connections_max`` is reached."""
+        forward, backward = self.forward, self.backward
+        forward.counts.connections_opened += 1
+        most = forward.connections_max
+        silent = forward.cut or backward.cut
+        if most is not None and len(self._connections) >= most and not silent:
+            forward.counts.connections_refused += 1
+            refuse(accepted)
+            return
+        if silent:
+            (forward if forward.cut else backward).counts.connections_unheard += 1
+        relay: ConnectionRelay | LineRelay | None = None
+        if self._has_lines:
+            relay = LineRelay(forward, backward)
+        elif forward.calls or backward.calls:
+            relay = ConnectionRelay(forward, backward, self._multiplexed)
+        connection = Connection(
+            accepted, forward, backward, self._scratch, self._forget, relay=relay
+        )
+        self._connections[connection] = None
+        connection.open(self._target)
+
+    def _forget(self, connection: Connection) -> None:
+        self._connections.pop(connection, None)

@@ -1,0 +1,157 @@
+"""The network in which each node has a host of its own.
+
+Every node's host, and that of the clients, has one cable.  All cables end on the host of the
+harness.  There the switch takes the packets for other hosts off them, while the kernel serves those
+for the harness itself.  So Hearsay's own questions reach each node at its real address, whatever
+the switch drops.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import random
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import Final
+
+from hearsay.nemesis.effects import CLIENTS
+from hearsay.nemesis.links.proxy.connection import Address
+from hearsay.nemesis.links.switch.control import Port, Switch, tap
+from hearsay.system_under_test.hosts import netlink
+from hearsay.system_under_test.hosts.host import (
+    HARNESS,
+    Host,
+    HostLoop,
+    on,
+    run_in_host_loop,
+    stay_on,
+)
+from hearsay.system_under_test.hosts.isolation import is_isolated, isolated
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes import linux
+
+SUBNET: Final = IPv4Network("10.77.0.0/24")
+FIRST_PORT: Final = 7000
+"""Ports that the system names without a number are counted from here."""
+
+_INTERFACE: Final = "eth0"
+_SETTINGS: Final = {
+    "ipv4/ip_forward": 0,  # A new namespace has the machine's value; packets would pass the switch.
+    "ipv4/ip_unprivileged_port_start": 0,  # A default port may be a low one.
+    "ipv4/tcp_rto_max_ms": 1000,  # Or TCP would back off during a cut.
+    "ipv6/conf/default/disable_ipv6": 1,  # The switch carries only IPv4.
+}
+"""What is set under /proc/sys/net on each host, if the kernel has it."""
+
+
+class Hosts:
+    """A ``Network`` of hosts.  It can be made only inside ``isolated``, and only once."""
+
+    def __init__(
+        self, nodes: Sequence[str], ports: Sequence[str] | Mapping[str, int], rng: random.Random
+    ) -> None:
+        """Make and join the hosts, and leave the calling task on that of the clients.
+
+        Raises:
+            OSError: The kernel refuses.
+        """
+        assert is_isolated(), "the machine's own network must never be changed"
+        assert isinstance(asyncio.get_running_loop(), HostLoop), "tasks would end up on any host"
+        self._ports = _numbers(ports)
+        self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
+        self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
+        clients = Host(CLIENTS)
+        self._hosts = {name: clients.neighbour(name) for name in (HARNESS, *nodes)}
+        self._hosts[CLIENTS] = clients
+        stay_on(clients)
+        for host in self._hosts.values():
+            with on(host):
+                _boot()
+        _publish(self._addresses)
+        self.links = Switch({end: self._connect(end) for end in (*nodes, CLIENTS)}, rng)
+
+    def _connect(self, end: str) -> Port:
+        host, address, cable = self._hosts[end], self._addresses[end], f"to-{end}"
+        with on(self._hosts[HARNESS]):
+            netlink.add_cable(cable, _INTERFACE, host.network)
+            netlink.bring_up(cable)
+            netlink.add_address(cable, self._addresses[HARNESS], SUBNET.max_prefixlen)
+            netlink.add_route(cable, address, SUBNET.max_prefixlen)
+            port = Port(address, tap(cable))
+        with on(host):
+            netlink.bring_up(_INTERFACE)
+            netlink.add_address(_INTERFACE, address, SUBNET.prefixlen)
+            netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
+        return port
+
+    def host(self, name: str) -> Host:
+        return self._hosts[name]
+
+    def listener(self, node: str, service: str) -> Address:
+        return self._addresses[node], self._ports[service]
+
+    def address(self, source: str | None, target: str, service: str) -> Address:
+        del source
+        return self.listener(target, service)
+
+    def plug_in(self, node: Node) -> None:
+        del node
+
+    def close(self) -> None:
+        self.links.close()
+
+
+@cache
+def why_no_hosts() -> str | None:
+    """Try to make hosts; return why this machine does not allow it, with the remedies."""
+    if sys.platform != "linux":
+        return "hosts need Linux"
+
+    async def attempt() -> None:
+        Hosts(["n0"], (), random.Random(0)).close()
+
+    try:
+        isolated(lambda _: run_in_host_loop(attempt()))
+    except OSError as error:
+        return (
+            f"this machine does not let Hearsay make network namespaces ({error}); use --network"
+            " proxies, or run as root; on Ubuntu, allow them with 'sysctl"
+            " kernel.apparmor_restrict_unprivileged_userns=0'; in Docker, use a privileged"
+            " container"
+        )
+    return None
+
+
+def _numbers(ports: Sequence[str] | Mapping[str, int]) -> Mapping[str, int]:
+    if isinstance(ports, Mapping):
+        return ports
+    return dict(zip(ports, itertools.count(FIRST_PORT)))
+
+
+def _boot() -> None:
+    """Prepare the host on which this thread is."""
+    for name, value in _SETTINGS.items():
+        with suppress(FileNotFoundError), Path("/proc/sys/net", name).open("r+") as setting:
+            setting.write(str(value))
+    netlink.bring_up("lo")
+
+
+def _publish(addresses: Mapping[str, str]) -> None:
+    """Let the names of the hosts resolve, and keep programs from asking the machine's helpers."""
+    lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in addresses.items())]
+    with tempfile.NamedTemporaryFile("w", prefix="hearsay-hosts-") as file:
+        print(*lines, sep="\n", file=file, flush=True)
+        os.fchmod(file.fileno(), 0o644)
+        linux.mount(file.name, "/etc/hosts", flags=linux.BIND)
+    with suppress(FileNotFoundError):  # This daemon would answer from the machine's /etc/hosts.
+        linux.mount(os.devnull, "/var/run/nscd/socket", flags=linux.BIND)
+    for name in ("http_proxy", "https_proxy", "all_proxy"):  # No proxy can be reached from here.
+        os.environ.pop(name, None)
+        os.environ.pop(name.upper(), None)

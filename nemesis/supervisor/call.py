@@ -1,0 +1,316 @@
+"""A trapped system call, and the files that it is about."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import stat
+import struct
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import cache
+from pathlib import Path
+from typing import Final, Literal, NamedTuple, TypeVar
+
+from hearsay.base.mounts import mounts_of, translated
+from hearsay.system_under_test.nodes.call_numbers import native
+from hearsay.system_under_test.nodes.owner import read_as_owner
+
+SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
+"""``sync_file_range`` is not among them: it promises nothing."""
+WRITES: Final = (
+    *("write", "pwrite64", "writev", "pwritev", "pwritev2"),
+    *("sendfile", "splice", "copy_file_range"),
+)
+RENAMES: Final = ("rename", "renameat", "renameat2")
+
+_DESCRIPTOR: Final[Mapping[str, int]] = {
+    **dict.fromkeys((*WRITES, "fsync", "fdatasync", "syncfs", "ftruncate", "fallocate"), 0),
+    **dict.fromkeys(("splice", "copy_file_range"), 2),
+    **dict.fromkeys(("fcntl", "fadvise64"), 0),
+    "mmap": 4,
+}
+"""Which argument of a call is the descriptor of the file that it changes."""
+_NAMES: Final[Mapping[str, tuple[tuple[int | None, int], ...]]] = {
+    **dict.fromkeys(("open", "creat", "truncate", "mkdir", "rmdir", "unlink"), ((None, 0),)),
+    **dict.fromkeys(("openat", "openat2", "mkdirat", "unlinkat"), ((0, 1),)),
+    **dict.fromkeys(("rename", "link"), ((None, 0), (None, 1))),
+    **dict.fromkeys(("renameat", "renameat2", "linkat"), ((0, 1), (2, 3))),
+}
+"""For each file that a call names: which arguments are its directory's descriptor and its name."""
+_LENGTH: Final = {"sendfile": 3, "splice": 4, "copy_file_range": 4}
+"""Which argument has the length, for the writes that take their data from another file."""
+_FOLLOW_LINKS: Final = frozenset({"open", "creat", "openat", "openat2", "truncate"})
+_AT_FDCWD: Final = -100
+_PATH_MAX: Final = 4096
+_LINKS_MAX: Final = 40
+_OWN_FOLDERS: Final = ("/proc/self", "/proc/thread-self")
+_PART: Final = struct.Struct("=QQ")
+"""A ``struct iovec``: an address and a length."""
+_PARTS_MAX: Final = 1024
+_RWF_SYNCS: Final = 2 | 4
+"""``RWF_DSYNC`` and ``RWF_SYNC``."""
+_RWF_APPEND: Final = 0x10
+_REQUEST: Final = struct.Struct("=12xIH2xIQQq")
+"""Of a ``struct iocb``: the flags, the operation, the descriptor, the data, length and offset."""
+_REQUESTS_MAX: Final = 1 << 16
+_OPERATIONS: Final = {1: "pwrite64", 2: "fsync", 3: "fdatasync", 8: "pwritev"}
+
+_Found = TypeVar("_Found")
+
+
+class WriteSpan(NamedTuple):
+    """What a call writes, if no other one gets in between.
+
+    Attributes:
+        place: How ``start`` is found: it is "given", or it is the descriptor's "position", or
+            the file's "end". It is "unknown" if the data come from another file.
+        is_durable: Whether the call returns only when the data are on the disk, as with O_DSYNC.
+    """
+
+    start: int
+    length: int
+    place: Literal["given", "position", "end", "unknown"]
+    is_durable: bool
+
+
+class SystemCall:
+    """A system call that waits for the supervisor's decision.
+
+    Attributes:
+        name: As in ``numbers.py``.
+        thread: The ID of the calling thread; ``/proc/<thread>`` describes it and its process.
+        arguments: Six unsigned numbers of 64 bits.
+        stops: A handler sets this to have the process stopped (SIGSTOP) as the call returns.
+        side_effect: A handler says here what it does to the call that no fault calls for.
+        is_queued: True for one of the ``requests`` of another call.
+    """
+
+    __slots__ = ("_paths", "arguments", "is_queued", "name", "side_effect", "stops", "thread")
+
+    def __init__(
+        self, name: str, thread: int, arguments: tuple[int, ...], *, is_queued: bool = False
+    ) -> None:
+        self.name: Final = name
+        self.thread: Final = thread
+        self.arguments: Final = arguments
+        self.is_queued: Final = is_queued
+        self.stops = False
+        self.side_effect = ""
+        self._paths: tuple[str, ...] | None = None
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """The absolute, resolved paths of the call's files: for a rename, the old and the new one.
+
+        They are resolved as the caller sees them, and spelled as we see them.
+        A deleted file has its last path. There is none for ``sync``, for a socket or a pipe, and
+        for arguments that the kernel is going to reject.
+
+        Raises:
+            PermissionError: The process does not let us look.
+        """
+        if self._paths is None:
+            try:
+                found = self.look(self._find_paths)
+            except OSError as error:
+                if error.errno not in (errno.ENOENT, errno.EIO, errno.EINVAL):
+                    raise
+                found = []  # A bad descriptor or address.
+            self._paths = tuple(path.removesuffix(" (deleted)") for path in found)
+        return self._paths
+
+    @property
+    def descriptor(self) -> int | None:
+        """The caller's descriptor of the file, unless the call finds its file in another way."""
+        at = _DESCRIPTOR.get(self.name)
+        return None if at is None else ctypes.c_int(self.arguments[at]).value
+
+    @property
+    def is_about_special_file(self) -> bool:
+        """Whether ``paths[0]`` is a named pipe, a socket or a device, whose data no disk holds."""
+        try:
+            mode = self.look(Path(self._handle).stat).st_mode
+        except OSError:  # The call is about to create it, or to fail.
+            return False
+        return not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
+
+    def open(self, flags: int = os.O_RDONLY) -> int:
+        """Open the file ``paths[0]``, even a deleted one if the call has its descriptor.
+
+        Raises:
+            OSError: It cannot be opened.
+        """
+        return self.look(lambda: os.open(self._handle, flags | os.O_NONBLOCK))
+
+    def status(self) -> os.stat_result | None:
+        """Return the status of the file behind ``descriptor``; ``None`` if that is not open."""
+        try:
+            return self.look(Path(f"/proc/{self.thread}/fd/{self.descriptor}").stat)
+        except FileNotFoundError:
+            return None
+
+    @property
+    def asks_for_sync(self) -> bool:
+        """Whether this is a write that is durable whatever its descriptor's flags are."""
+        return bool(self._flags & _RWF_SYNCS)
+
+    def span(self, size: int) -> WriteSpan:
+        """Return what a call among ``WRITES`` writes to its file, which has ``size`` bytes."""
+        signed = [ctypes.c_long(each).value for each in self.arguments]
+        length = signed[_LENGTH.get(self.name, 2)]
+        if "writev" in self.name:
+            length = sum(count for _, count in self._parts())
+        _, position, _, flags, *_ = self.describe(f"fdinfo/{self.descriptor}").split()
+        is_durable = self.asks_for_sync or bool(int(flags, 8) & os.O_DSYNC)  # O_SYNC includes it.
+        if int(flags, 8) & os.O_APPEND or self._flags & _RWF_APPEND:
+            return WriteSpan(size, length, "end", is_durable)
+        if self.name.startswith("pwrite") and signed[3] != -1:
+            return WriteSpan(signed[3], length, "given", is_durable)
+        place: Final = "unknown" if self.name in _LENGTH else "position"
+        return WriteSpan(int(position), length, place, is_durable)
+
+    def data(self) -> bytes:
+        """Return what a write takes from the caller's memory."""
+        parts = self._parts() if "writev" in self.name else [self.arguments[1:3]]
+        return b"".join(self.read(*part) for part in parts)
+
+    def requests(self) -> Iterator[SystemCall]:
+        """Yield the writes and syncs that ``io_submit`` queues; of any other call, itself."""
+        if self.name != "io_submit":
+            yield self
+            return
+        with suppress(OSError, struct.error):  # The kernel stops at a bad address, too.
+            addresses = self.read(self.arguments[2], 8 * min(self.arguments[1], _REQUESTS_MAX))
+            for (address,) in struct.iter_unpack("=Q", addresses):
+                flags, operation, *arguments = _REQUEST.unpack(self.read(address, _REQUEST.size))
+                if name := _OPERATIONS.get(operation):
+                    yield SystemCall(name, self.thread, (*arguments, 0, flags), is_queued=True)
+
+    def has_returned(self) -> bool:
+        """Return whether the kernel is certainly through with the call."""
+        if self.is_queued:
+            return False
+        try:
+            doing = self.describe("syscall").split()[:1]
+        except OSError as error:
+            return not isinstance(error, PermissionError)
+        return doing not in (["running"], [str(native().numbers[self.name])])
+
+    def process(self) -> int:
+        """Return the ID of the caller's process."""
+        return int(self.describe("status").partition("\nTgid:")[2].split()[0])
+
+    def read(self, address: int, size: int) -> bytes:
+        """Return up to ``size`` bytes of the caller's memory; raise ``OSError`` if unmapped."""
+        copy = ctypes.create_string_buffer(size)
+        ours, theirs = (_PART.pack(at, size) for at in (ctypes.addressof(copy), address))
+        one, none = ctypes.c_long(1), ctypes.c_long(0)
+        if (count := quick_libc().process_vm_readv(self.thread, ours, one, theirs, one, none)) >= 0:
+            return copy.raw[:count]
+        with self.memory() as memory:  # This way is slower, but open to the caller's user.
+            return os.pread(memory, size, ctypes.c_long(address).value)
+
+    def write(self, address: int, data: bytes) -> None:
+        """Store a result of the call, as the kernel would; raise ``OSError`` if unmapped."""
+        with self.memory() as memory:
+            os.pwrite(memory, data, ctypes.c_long(address).value)
+
+    @contextmanager
+    def memory(self) -> Iterator[int]:
+        """Yield a descriptor of the caller's memory, which can also write to read-only pages."""
+        memory = self.look(lambda: os.open(f"/proc/{self.thread}/mem", os.O_RDWR))
+        try:
+            yield memory
+        finally:
+            os.close(memory)
+
+    def describe(self, entry: str) -> str:
+        """Return the text of the caller's ``entry`` in /proc, such as "maps" or "fdinfo/3"."""
+        return os.fsdecode(self.look(Path(f"/proc/{self.thread}/{entry}").read_bytes))
+
+    @property
+    def _handle(self) -> str:
+        at = self.descriptor
+        return self.paths[0] if at is None else f"/proc/{self.thread}/fd/{at}"
+
+    def look(self, read: Callable[[], _Found]) -> _Found:
+        """Return ``read()``, which looks at the caller in /proc; if denied, retry as its user."""
+        try:
+            return read()
+        except PermissionError:
+            return read_as_owner(Path(f"/proc/{self.thread}"), lambda _: read())
+
+    @property
+    def _flags(self) -> int:
+        return self.arguments[5] if self.name == "pwritev2" or self.is_queued else 0
+
+    def _parts(self) -> list[tuple[int, ...]]:
+        vector = self.read(self.arguments[1], _PART.size * min(self.arguments[2], _PARTS_MAX))
+        return list(_PART.iter_unpack(vector[: len(vector) - len(vector) % _PART.size]))
+
+    def _find_paths(self) -> list[str]:
+        if (descriptor := self.descriptor) is not None:
+            found = [_read_link(f"/proc/{self.thread}/fd/{descriptor}")]
+        elif self.name == "msync":
+            found = self._mapped_files()
+        else:
+            found = [self._resolve(*where) for where in _NAMES.get(self.name, ())]
+        found = [path for path in found if path[0] == "/"]
+        if found and _read_link(f"/proc/{self.thread}/ns/mnt") != _read_link("/proc/self/ns/mnt"):
+            theirs, ours = self.look(lambda: mounts_of(self.thread)), mounts_of()
+            return [str(translated(Path(path), theirs, ours)) for path in found]
+        return found
+
+    def _mapped_files(self) -> list[str]:
+        start, length = self.arguments[:2]
+        found = []
+        for line in self.describe("maps").splitlines():
+            span, _, _, _, _, *name = line.split(maxsplit=5)
+            low, high = (int(bound, 16) for bound in span.split("-"))
+            if low < start + length and start < high:
+                found += name
+        return found
+
+    def _resolve(self, directory_at: int | None, name_at: int) -> str:
+        """Follow a name as the kernel will for the caller: ``realpath`` would take it for ours."""
+        name = os.fsdecode(self.read(self.arguments[name_at], _PATH_MAX).partition(b"\0")[0])
+        own = f"/proc/{self.thread}"
+        path = root = _read_link(f"{own}/root").rstrip("/")
+        if not name.startswith("/"):
+            at = _AT_FDCWD if directory_at is None else self.arguments[directory_at]
+            base = "cwd" if (at := ctypes.c_int(at).value) == _AT_FDCWD else f"fd/{at}"
+            path = _read_link(f"{own}/{base}").rstrip("/")
+        parts, links = name.rstrip("/").split("/"), 0
+        while parts:
+            parent, part = path, parts.pop(0)
+            if part in ("", ".", ".."):
+                path = path.rpartition("/")[0] if part == ".." and path != root else path
+            elif (path := f"{parent}/{part}").removeprefix(root) in _OWN_FOLDERS:
+                path = own
+            elif (parts or self.name in _FOLLOW_LINKS) and links < _LINKS_MAX:
+                # The links in /proc are not relative to the caller's root.
+                is_magic = path.startswith("/proc/")
+                with suppress(OSError):  # It is no link.
+                    seen = path if is_magic else f"{own}/root{path.removeprefix(root)}"
+                    target, links = _read_link(seen), links + 1
+                    parts[:0] = target.split("/")
+                    path = parent if target[0] != "/" else "" if is_magic else root
+        return path or "/"
+
+
+@cache
+def quick_libc() -> ctypes.PyDLL:
+    """Return the C library, for calls that never block: they keep the interpreter's lock.
+
+    A thread that gives the lock away may wait 5 ms to get it back, and a node waits with it.
+    """
+    return ctypes.PyDLL(None, use_errno=True)
+
+
+def _read_link(link: str) -> str:
+    target = ctypes.create_string_buffer(_PATH_MAX)
+    if quick_libc().readlink(os.fsencode(link), target, ctypes.c_size_t(_PATH_MAX - 1)) < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), link)
+    return os.fsdecode(target.value)

@@ -1,0 +1,243 @@
+"""Show the trapped system calls of one node to the handlers of faults."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+import select
+import socket
+import threading
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hearsay.base.names import SECOND, NodeId
+from hearsay.base.wall_clock import RunClock
+from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.executable import is_go
+from hearsay.nemesis.supervisor.filter import Trap, compile_filter
+from hearsay.nemesis.supervisor.handler import Decision, Handler, Hold
+from hearsay.nemesis.supervisor.listener import FOREIGN, SeccompListener
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes.call_numbers import native
+from hearsay.system_under_test.nodes.child import ChildProcess
+from hearsay.system_under_test.nodes.errors import OutOfControl
+from hearsay.system_under_test.nodes.hand_over import KILLABLE, SIGN_OFF
+from hearsay.system_under_test.nodes.nodes import Attachment, Launch
+
+_CLOSE: Final = b"close"
+_MESSAGE_MAX: Final = 32
+AFTERMATH_NS: Final = 10 * SECOND
+"""For how long a side effect may explain the trouble of a node."""
+_INTERRUPTED: Final = (
+    "a signal arrived while one of its system calls waited for Hearsay's supervisor; that call may"
+    " have failed with EINTR, unless the signal's handler has SA_RESTART"
+)
+
+
+class _Held(NamedTuple):
+    """A call that goes to ``then`` at ``due`` ns, and from there to handler no. ``turn``."""
+
+    due: float
+    then: Callable[[], Decision]
+    listener: SeccompListener
+    cookie: int
+    call: SystemCall
+    turn: int
+
+
+class Supervisors(Attachment):
+    """Gives a supervisor to each node for which one of ``sources`` has handlers, in this order."""
+
+    def __init__(self, *sources: Callable[[Node], Sequence[Handler]]) -> None:
+        self._sources = sources
+        self._supervisors: dict[str, Supervisor] = {}
+
+    def prepare(self, node: Node) -> None:
+        def fail(error: Exception) -> None:
+            raise error  # In the event loop, it ends the run as Hearsay's own trouble.
+
+        if handlers := [handler for source in self._sources for handler in source(node)]:
+            loop = asyncio.get_running_loop()
+            self._supervisors[node.name] = Supervisor(
+                node.name, handlers, lambda error: loop.call_soon_threadsafe(fail, error)
+            )
+
+    @asynccontextmanager
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+        del process
+        if (it := self._supervisors.get(node)) is None:
+            yield Launch()
+            return
+        yield Launch(("--supervisor", str(it.channel), "--filter", it.filter.hex()), (it.channel,))
+        it.forget_side_effect()  # It has started all the same.
+
+    def excuse(self, node: NodeId) -> str:
+        """Say what its supervisor has lately done to ``node`` that it need not survive; or ""."""
+        what = self._supervisors[node].side_effect if node in self._supervisors else ""
+        return what and f"Hearsay may have caused the trouble of {node}: {what}"
+
+    def close(self) -> None:
+        for supervisor in self._supervisors.values():
+            supervisor.close()
+
+
+class Supervisor:
+    """A thread that serves all processes of one node, over all its lives.
+
+    It must belong to an ancestor of the node, since Yama lets only those read a process's memory.
+
+    Attributes:
+        filter: What the node's launcher passes to ``hand_over.submit``.
+    """
+
+    def __init__(
+        self, node: str, handlers: Sequence[Handler], on_failure: Callable[[Exception], object]
+    ) -> None:
+        """Start the thread; it shows each call to the ``handlers`` that trap it, in their order.
+
+        If one of them fails, the thread calls ``on_failure``, once. From then on it lets all calls
+        through, so that the node neither hangs nor sees errors.
+        """
+        self._node = node
+        self._on_failure = on_failure
+        self._has_failed = False
+        self._clock = RunClock()
+        self._chains: dict[str, list[tuple[Handler, list[Trap]]]] = {}
+        traps = [(handler, tuple(handler.traps)) for handler in handlers]
+        for handler, its in traps:
+            for name in dict.fromkeys(trap.name for trap in its):
+                named = [trap for trap in its if trap.name == name]
+                self._chains.setdefault(name, []).append((handler, named))
+        wanted = (trap for _, its in traps for trap in its)
+        self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
+        self._side_effect = (0, "")
+        self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._listeners: dict[int, SeccompListener] = {}
+        self._held: list[_Held] = []
+        self._poll = select.poll()
+        self._poll.register(self._inbox, select.POLLIN)
+        self._thread = threading.Thread(target=self._run, name=f"supervisor {node}", daemon=True)
+        self._thread.start()
+
+    @property
+    def channel(self) -> int:
+        """The descriptor that the node's launcher inherits and passes to ``hand_over.submit``."""
+        return self._channel.fileno()
+
+    @property
+    def side_effect(self) -> str:
+        """What supervision has lately done to the node that no fault called for; mostly nothing."""
+        time, words = self._side_effect
+        return words if self._clock.now() - time < AFTERMATH_NS else ""
+
+    def forget_side_effect(self) -> None:
+        self._side_effect = (0, "")
+
+    def close(self) -> None:
+        """End the thread. End the node first: from now on its trapped calls fail with ENOSYS."""
+        with suppress(OSError):
+            self._channel.send(_CLOSE)
+        self._thread.join()
+        self._channel.close()
+
+    def _run(self) -> None:
+        try:
+            while self._serve():
+                pass
+        except Exception as error:  # noqa: BLE001  It becomes the error of the run.
+            self._fail(error)
+        finally:
+            self._inbox.close()
+            for listener in self._listeners.values():
+                listener.close()
+
+    def _serve(self) -> bool:
+        """Wait for something to do, and do it; return ``False`` when asked to end."""
+        due = min(held.due for held in self._held) if self._held else math.inf
+        wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
+        for descriptor, events in self._poll.poll(wait_ms):
+            if (listener := self._listeners.get(descriptor)) is None:
+                if not self._read_inbox():
+                    return False
+            elif not events & select.POLLIN:  # The last process of this life has ended.
+                self._poll.unregister(descriptor)
+                self._listeners.pop(descriptor).close()
+                self._held = [held for held in self._held if held.listener is not listener]
+            elif (received := listener.receive()) is not None:
+                cookie, call = received
+                # Go has SA_RESTART on all its handlers, and gets signals all the time.
+                if listener.has_missed and not _runs_go(call):
+                    call.side_effect = _INTERRUPTED
+                self._decide(listener, cookie, call)
+        if self._held:
+            self._pass_on(math.inf if self._has_failed else self._clock.now())
+        return True
+
+    def _read_inbox(self) -> bool:
+        message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX, 1)
+        if descriptors:
+            os.set_inheritable(descriptors[0], False)
+            self._listeners[descriptors[0]] = SeccompListener(
+                descriptors[0], is_killable=message == KILLABLE
+            )
+            self._poll.register(descriptors[0], select.POLLIN)
+        elif message != _CLOSE:
+            raise OutOfControl(f"cannot supervise {self._node}: too many files are open")
+        return message != _CLOSE
+
+    def _pass_on(self, now: float) -> None:
+        """Pass on the held calls that are due at ``now``."""
+        due = [held for held in self._held if held.due <= now]
+        self._held = [held for held in self._held if held.due > now]
+        for _, then, listener, cookie, call, turn in due:
+            if listener.waits(cookie):
+                self._decide(listener, cookie, call, turn, then)
+
+    def _decide(
+        self,
+        listener: SeccompListener,
+        cookie: int,
+        call: SystemCall,
+        turn: int = 0,
+        first: Callable[[], Decision] = lambda: None,
+    ) -> None:
+        """Ask ``first``, and then the handlers from no. ``turn`` on, until one answers or holds."""
+        decision: Decision = None
+        if call.name == FOREIGN:
+            why = "it runs a 32-bit program; use a 64-bit build"
+            self._fail(OutOfControl(f"cannot supervise {self._node}: {why}"))
+        try:
+            if not self._has_failed:
+                decision, chain = first(), self._chains.get(call.name, [])
+                while decision is None and turn < len(chain):
+                    (handler, traps), turn = chain[turn], turn + 1
+                    if any(trap.catches(call.arguments) for trap in traps):
+                        decision = handler.handle(call)
+        except OSError as error:
+            if listener.waits(cookie):
+                remedy = "; run as root" * isinstance(error, PermissionError)
+                why = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
+                self._fail(OutOfControl(why))
+        except Exception as error:  # noqa: BLE001  It becomes the error of the run.
+            self._fail(error)
+        if call.side_effect:
+            self._side_effect, call.side_effect = (self._clock.now(), call.side_effect), ""
+        if isinstance(decision, Hold):
+            due = self._clock.now() + decision.seconds * 1e9
+            self._held.append(_Held(due, decision.then, listener, cookie, call, turn))
+        else:
+            listener.answer(cookie, call, decision)
+
+    def _fail(self, error: Exception) -> None:
+        if not self._has_failed:
+            self._has_failed = True
+            self._on_failure(error)
+
+
+def _runs_go(call: SystemCall) -> bool:
+    with suppress(OSError):  # The caller was killed, or does not let us look.
+        return call.look(lambda: is_go(Path(f"/proc/{call.thread}/exe")))
+    return False

@@ -1,0 +1,114 @@
+"""etcd's leases, each of which must end when its time is over, and not before.
+
+Clients take leases that nobody renews, and list those that are alive.  To see leases outlast their
+time in etcd 3.4, run with --faults clock:skew.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from itertools import count
+from random import Random
+from typing import Any
+
+from hearsay import Anomaly, Call, Defaults, History, Node, Ok, Op, Outcome, Workload
+from hearsay.system_under_test.databases import etcd
+
+SECOND = 1_000_000_000
+TTL_S = 2
+SHORTEST_NS = TTL_S * SECOND * 9 // 10  # Clocks may drift a little.
+LONGEST_NS = (TTL_S + 1) * SECOND  # A new leader adds its election time-out.
+
+
+@dataclass(frozen=True)
+class Grant(Call):
+    lease: int
+
+
+@dataclass(frozen=True)
+class ListLeases(Call):
+    """Answered with the term of the leader, followed by the leases that are alive."""
+
+
+def listings(history: History) -> Iterator[tuple[Op, int, list[int], dict[int, Op]]]:
+    """Yield each listing with its term, its leases, and the grants of the leases that ended."""
+    answered = [(op, op.outcome) for op in history if isinstance(op.outcome, Ok)]
+    grants = {op.call.lease: op for op, _ in answered if isinstance(op.call, Grant)}
+    for op, outcome in answered:
+        if isinstance(op.call, ListLeases):
+            answer: Any = outcome.values[0]
+            term, *alive = answer
+            ended = grants.keys() - alive
+            yield op, term, alive, {n: grants[n] for n in ended if grants[n].completed < op.invoked}
+
+
+def leases_last(history: History) -> Iterator[Anomaly]:
+    """Report leases that ended before their time."""
+    reported = set()
+    for listing, _, _, ended in listings(history):
+        for lease, grant in ended.items():
+            age = listing.completed - grant.invoked
+            if age < SHORTEST_NS and lease not in reported:
+                reported.add(lease)
+                text = f"lease {lease} of {TTL_S} s was gone after {age / SECOND:.1f} s"
+                yield Anomaly("short-lease", text, ops=[grant, listing])
+
+
+def leases_end(history: History) -> Iterator[Anomaly]:
+    """Report leases that outlasted their time.
+
+    A lease may end late if its node is slow or paused, and every new leader renews it.  So it is
+    overdue only if, within one term, another lease was granted after its time and has ended first.
+    """
+    first_seen: dict[tuple[int, int], Op] = {}
+    reported = set()
+    for listing, term, alive, ended in listings(history):
+        latest = max(ended.values(), key=lambda grant: grant.invoked, default=None)
+        for lease in alive:
+            first = first_seen.setdefault((term, lease), listing)
+            if latest and latest.invoked > first.completed + LONGEST_NS and lease not in reported:
+                reported.add(lease)
+                age = (listing.invoked - first.completed) / SECOND
+                text = (
+                    f"lease {lease} of {TTL_S} s was still alive after {age:.1f} s, although a"
+                    " lease that was granted after its time had already ended"
+                )
+                yield Anomaly("overdue-lease", text, ops=[first, latest, listing])
+
+
+class Leases(Workload):
+    """Leases are granted and listed."""
+
+    checkers = (leases_last, leases_end)
+
+    def calls(self, rng: Random) -> Iterator[Call]:
+        for lease in count():
+            yield Grant(lease) if rng.random() < 0.2 else ListLeases()
+
+    def final_calls(self) -> list[Call]:
+        return [ListLeases()]
+
+
+class Client(etcd.Client):
+    def call(self, call: Call) -> Outcome:
+        if isinstance(call, Grant):
+            self.written = {f"lease/{call.lease}": call.lease}
+            self.commit(self.grant(TTL_S))
+            return Ok()
+        answer = self.ask("kv/range", etcd.keys_under("lease"))
+        alive = sorted(etcd.decode(pair)[1] for pair in answer.get("kvs", ()))
+        return Ok(((int(answer["header"]["raft_term"]), *alive),))
+
+
+class EtcdLease(etcd.Etcd):
+    workloads = (Leases(),)
+    defaults = Defaults(nodes=1)
+    # No lease survives a monotonic clock that runs at another rate.
+    campaign = replace(
+        etcd.Etcd.campaign, nodes=(1, 3), tolerates=lambda kind: kind != "clock:rate"
+    )
+
+    def connect(self, node: Node) -> Client:
+        return Client(node)
+
+
+system = EtcdLease()

@@ -1,0 +1,101 @@
+"""PostgreSQL with failover: the replica takes over after one second without the primary.
+
+    hearsay run --system postgres_failover --faults partition
+
+The old primary may live on and confirm transactions that never reach the replica and so are lost.
+The setting synchronous=yes makes every commit wait for the replica, and nothing is lost.  There is
+one failover in a run, as nobody makes a new replica.
+"""
+
+import socket
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from threading import Event, Thread
+
+import psycopg
+
+from hearsay import Call, Clients, Defaults, Node, Outcome
+from hearsay.system_under_test.databases import postgres
+
+HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
+PROMOTE = "select case when pg_is_in_recovery() then pg_promote() else true end"
+
+
+def answers(address: str) -> bool:
+    host, port = address.split(":")
+    try:
+        with socket.create_connection((host, int(port)), timeout=1) as connection:
+            connection.sendall(HELLO)
+            return bool(connection.recv(1))
+    except OSError:
+        return False
+
+
+class Deposed(Exception):
+    """The client's primary was replaced, so the client must connect anew."""
+
+
+class Client(postgres.Client):
+    def __init__(self, node: Node, system: "PostgresWithFailover") -> None:
+        self.node, self.system = node, system
+        super().__init__(node, system.primary_of(node), system.isolation, system.reads)
+
+    def call(self, call: Call) -> Outcome:
+        # Nobody fences the old primary, which would answer reads with old data for ever.
+        if self.system.primary_of(self.node) != self.node.address_of(self.primary):
+            raise Deposed(f"{self.primary} is no longer the primary")
+        return super().call(call)
+
+
+class PostgresWithFailover(postgres.Postgres):
+    clients = Clients(refusals=(*postgres.Postgres.clients.refusals, Deposed))
+    defaults = Defaults(nodes=2)
+    campaign = replace(postgres.Postgres.campaign, nodes=(2,))
+
+    synchronous: bool = False
+
+    has_failed_over = False
+
+    def primary_of(self, node: Node) -> str:
+        return node.address_of(list(node.members)[self.has_failed_over])
+
+    def connect(self, node: Node) -> Client:
+        return Client(node, self)
+
+    def leader(self, nodes: Sequence[Node]) -> Node:
+        return nodes[self.has_failed_over]
+
+    def setup(self, nodes: Sequence[Node]) -> None:
+        self.ended = Event()
+        self.watcher = Thread(target=self.watch, args=nodes, daemon=True)
+        if len(nodes) != 2:
+            raise ValueError("there must be a primary and one replica: use --nodes 2")
+        super().setup(nodes)
+        if self.synchronous:
+            postgres.ask(nodes[0], "alter system set synchronous_standby_names = '*'", seconds=20)
+            postgres.ask(nodes[0], "select pg_reload_conf()", seconds=20)
+        self.watcher.start()
+
+    def watch(self, primary: Node, replica: Node) -> None:
+        is_decided = False
+        while not (self.has_failed_over or self.ended.wait(0.2)):
+            with suppress(psycopg.Error):  # The replica may be down, or die while it is promoted.
+                if is_decided:
+                    self.has_failed_over = postgres.ask(replica, PROMOTE)
+                elif not answers(replica.peers[primary.name]):
+                    # On a busy machine, the primary may seem gone before the table has arrived.
+                    is_decided = postgres.ask(replica, "select to_regclass('kv') is not null")
+
+    def unsettled(self, nodes: Sequence[Node]) -> str | None:
+        return None if self.has_failed_over else super().unsettled(nodes)
+
+    def teardown(self, nodes: Sequence[Node]) -> None:
+        del nodes
+        self.ended.set()
+        if self.watcher.is_alive():
+            self.watcher.join()
+        self.has_failed_over = False  # The next run starts with the original primary.
+
+
+system = PostgresWithFailover()

@@ -1,0 +1,215 @@
+"""Read a user's subclass of ``System``: check its members, and find its options and roles."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from difflib import get_close_matches
+from itertools import count
+from typing import Any, Final
+
+from hearsay.base.errors import BadInput
+from hearsay.base.names import NodeId
+from hearsay.base.old_names import OLD_MEMBERS
+from hearsay.histories.spelling import not_one_of
+from hearsay.system_under_test.fault import fault_methods
+from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+from hearsay.system_under_test.settings import (
+    Campaign,
+    Clients,
+    Defaults,
+    Files,
+    Logs,
+    require_positive,
+    require_tuple,
+)
+from hearsay.system_under_test.system import BASES, Reconfigurable, System, overrides
+from hearsay.workloads import options
+from hearsay.workloads.errors import BadOption
+
+NETWORKS: Final = ("proxies", "hosts")
+
+MEMBERS: Final = {name: base for base in BASES for name in vars(base) if not name.startswith("_")}
+"""The class to which each member belongs."""
+
+_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
+"""Methods of which one undoes the other."""
+
+
+def require_complete(system: System) -> None:
+    """Raise ``BadInput`` if the class of ``system`` lacks a method, or a member is wrong."""
+    try:
+        _check_names(system)
+        _check_methods(system)
+        _check_attributes(system)
+    except ValueError as error:
+        raise BadInput(f"--system: {error}") from error
+    nodes_by_role(system)
+    variants_of(system)
+
+
+def _check_names(system: System) -> None:
+    """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
+    for owner, name in _own_names(system):
+        where, base = f"{owner.__name__}.{name} ({_place(owner, name)})", MEMBERS.get(name)
+        if base is None:
+            if (advice := _advice(system, name)) and not _is_used(owner, name):
+                raise ValueError(f"{where} would be ignored; {advice}")
+        elif not isinstance(system, base) and name not in options_of(system):
+            raise ValueError(f"{where} would be ignored; inherit from hearsay.{base.__name__}")
+
+
+def _own_names(system: System) -> Iterator[tuple[type, str]]:
+    faults = fault_methods(system)
+    for owner in type(system).__mro__:
+        for name in vars(owner) if owner not in BASES else ():
+            if not name.startswith("_") and name.replace("_", "-") not in faults:
+                yield owner, name
+
+
+def _advice(system: System, name: str) -> str | None:
+    """Return what to write in place of ``name``, if it resembles a member that ``system`` lacks."""
+    written = {each for _, each in _own_names(system)}
+    known = [*OLD_MEMBERS, *(member for member in MEMBERS if member not in written)]
+    for meant in get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85):
+        return OLD_MEMBERS.get(meant, f"did you mean {meant}?")
+    return None
+
+
+def _is_used(owner: type, name: str) -> bool:
+    """Return whether the file of ``owner`` reads the attribute ``name``, which is then a helper."""
+    with suppress(OSError, TypeError, KeyError):
+        return bool(re.search(rf"self\.{name}\b", inspect.getsource(sys.modules[owner.__module__])))
+    return False
+
+
+def _place(owner: type, name: str) -> str:
+    """Return the file and line at which ``owner`` defines ``name``, as far as they are known."""
+    try:
+        lines, first = inspect.getsourcelines(owner)
+    except (OSError, TypeError):
+        return "in a class without a source file"
+    found = (at for at, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line))
+    return f"{inspect.getsourcefile(owner)}:{first + next(found, 0)}"
+
+
+def _check_methods(system: System) -> None:
+    name, runs_here = type(system).__name__, overrides(system, "command")
+    if runs_here == overrides(system, "address"):
+        raise ValueError(
+            f"{name} needs exactly one of these methods: command() if Hearsay starts the nodes, or"
+            " address() of hearsay.Controlled if they run elsewhere"
+        )
+    if runs_here and overrides(system, "start"):
+        raise ValueError(f"{name} has command() and start(); only one of them can start nodes")
+    for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
+        if overrides(system, method) and not overrides(system, other):
+            raise ValueError(f"{name} has {method}(), and needs {other}(), too")
+    if isinstance(system.messages, MaelstromNetwork) and not runs_here:
+        raise ValueError(f"{name} has a MaelstromNetwork, so it needs command()")
+
+
+def _check_attributes(system: System) -> None:
+    name, messages, ports = type(system).__name__, system.messages, system.ports
+    for kind in (Files, Logs, Clients, Defaults, Campaign):
+        if not isinstance(value := getattr(system, attribute := kind.__name__.lower()), kind):
+            hint = f"; write Files(durable={value!r})" if kind is Files else ""
+            raise ValueError(  # noqa: TRY004  It is the user's input.
+                f"{name}.{attribute} is {value!r}, not a hearsay.{kind.__name__}{hint}"
+            )
+    is_parser = isinstance(messages, MaelstromNetwork) or hasattr(messages, "carries")
+    if not is_parser and messages not in (None, "lines", "grpc"):
+        raise ValueError(f'{name}.messages is {messages!r}, not "lines", "grpc" or a parser')
+    require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
+    if not require_tuple(f"{name}.ports", ports):
+        raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
+    if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
+        raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
+    if system.network not in NETWORKS:
+        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
+
+
+# --- options ---------------------------------------------------------------------------
+
+
+def options_of(system: System) -> dict[str, Any]:
+    """Return the type of each option of ``system`` by its name.
+
+    Raises:
+        BadInput: A type annotation in the system's class cannot be resolved.
+    """
+    try:
+        return {one.attribute: one.kind for one in options.options_of(system, Reconfigurable)}
+    except BadOption as error:
+        raise BadInput(f"--system: {error.problem}") from error
+
+
+def with_settings(system: System, settings: Mapping[str, str]) -> System:
+    """Return a copy of ``system`` with ``settings`` applied to its options.
+
+    Raises:
+        BadInput: It has no such option, or the option cannot have that value.
+    """
+    for name, text in settings.items():
+        known = options_of(system)
+        if name.replace("-", "_") not in known:
+            there = options.list_options(name, "it", known)
+            raise BadInput(
+                f"--set {name}: {type(system).__name__} has no such option; {there}"
+                " (--option sets those of the workload)"
+            )
+        try:
+            system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
+        except BadOption as error:
+            raise BadInput(f"--set {name}: {error.problem}") from error
+    return system
+
+
+def variants_of(system: System) -> dict[str, tuple[str, ...]]:
+    """Return ``system.campaign.variants``, with the values as ``--set`` takes them.
+
+    Raises:
+        BadInput: It names no option of the system, or a value that the option cannot have.
+    """
+    texts = {name: tuple(map(str, values)) for name, values in system.campaign.variants.items()}
+    try:
+        for name, values in texts.items():
+            for text in values:
+                with_settings(system, {name: text})
+    except BadInput as error:
+        where = f"{type(system).__name__}.campaign.variants"
+        raise BadInput(f"--system: {where} stands for {error}") from error
+    return texts
+
+
+# --- roles -----------------------------------------------------------------------------
+
+
+def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
+    """Return the nodes of each role, numbered in the order of the roles; {} if there are no roles.
+
+    Raises:
+        BadInput: ``roles`` or ``clients.roles`` is wrong.
+    """
+    name = type(system).__name__
+    roles: object = system.roles
+    if not isinstance(roles, Mapping) or not all(
+        isinstance(role, str) and role and type(many) is int and many > 0
+        for role, many in roles.items()
+    ):
+        raise BadInput(
+            f"--system: {name}.roles is {roles!r}; it must give each role at least one node:"
+            ' {"router": 1, "shard": 3}'
+        )
+    for role in system.clients.roles:
+        if role not in roles:
+            problem = not_one_of(role, roles) if roles else f"{name} has no roles"
+            raise BadInput(f"--system: {name}.clients.roles: {problem}")
+    numbers = count()
+    return {
+        role: tuple(NodeId(f"n{next(numbers)}") for _ in range(many))
+        for role, many in roles.items()
+    }

@@ -1,0 +1,117 @@
+"""Let code run on one of several hosts, although all of it runs in one process.
+
+Linux keeps a network and a host name for each *thread*.  The sockets, threads and programs that a
+thread makes belong to the host on which it is at that moment, and stay there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from contextvars import Context, ContextVar
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from hearsay.system_under_test.nodes.linux import NEW_NET, NEW_UTS, setns, unshare
+
+Answer = TypeVar("Answer")
+
+HARNESS: Final = "hearsay"
+"""The name of the host from which Hearsay asks its own questions; no fault hits its links."""
+
+
+class Host:
+    """A network namespace and a host name.
+
+    Attributes:
+        network: The descriptor of the network namespace.
+    """
+
+    def __init__(self, name: str) -> None:
+        """Give ``name`` to the host on which this thread is."""
+        socket.sethostname(name)
+        self.network: Final = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        self._name = os.open("/proc/thread-self/ns/uts", os.O_RDONLY)
+
+    def neighbour(self, name: str) -> Host:
+        """Make a host without any connection; the thread ends up on this one."""
+        unshare(NEW_NET | NEW_UTS)
+        try:
+            return Host(name)
+        finally:
+            self.enter()
+
+    def enter(self) -> None:
+        """Move this thread here.  Hosts last as long as the process: threads may outlive a run."""
+        setns(self.network)
+        setns(self._name)
+        _THREAD.host = self
+
+
+_THREAD: Final = threading.local()
+_WANTED: Final[ContextVar[Host | None]] = ContextVar("host", default=None)
+
+
+def stay_on(host: Host) -> None:
+    """Let this task, and those that it starts, run on ``host`` outside of any ``on``."""
+    _WANTED.set(host)
+    _move()
+
+
+@contextmanager
+def on(host: Host | None) -> Iterator[None]:
+    """Run the block, and the tasks that it starts, on ``host``; with ``None``, where it is.
+
+    The block may ``await`` if its event loop is a ``HostLoop``.
+    """
+    token = _WANTED.set(host or _WANTED.get())
+    try:
+        _move()
+        yield
+    finally:
+        _WANTED.reset(token)
+        _move()
+
+
+def from_here(function: Callable[..., Answer]) -> Callable[..., Answer]:
+    """Return ``function``, made to run on the caller's host, whichever thread calls it."""
+    host = _WANTED.get()
+
+    def call(*arguments: object) -> Answer:
+        with on(host):
+            return function(*arguments)
+
+    return function if host is None else call
+
+
+class HostLoop(asyncio.SelectorEventLoop):
+    """An event loop whose thread moves to the host of each task before it lets that task go on."""
+
+    def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+        # Every step of a task goes through this method, with the task's context.
+        if (_WANTED.get() if context is None else context.get(_WANTED)) is not None:
+            callback = partial(_after_moving, callback)
+        return super().call_soon(callback, *args, context=context)
+
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:  # type: ignore[override]
+        return super().run_in_executor(executor, from_here(func), *args)
+
+
+def run_in_host_loop(work: Coroutine[Any, Any, Answer]) -> Answer:
+    """Do what ``asyncio.run`` does, in a new ``HostLoop``."""
+    with asyncio.Runner(loop_factory=HostLoop) as runner:
+        return runner.run(work)
+
+
+def _after_moving(callback: Callable[..., object], *arguments: object) -> None:
+    _move()
+    callback(*arguments)
+
+
+def _move() -> None:
+    if (host := _WANTED.get()) is not None and host is not getattr(_THREAD, "host", None):
+        host.enter()

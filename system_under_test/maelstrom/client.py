@@ -1,0 +1,77 @@
+"""Send requests to a node as Maelstrom's clients do."""
+
+from __future__ import annotations
+
+import json
+import socket
+from typing import Final
+
+from hearsay.system_under_test.maelstrom.answer_body import AnswerBody
+from hearsay.system_under_test.node import Node
+
+ERRORS: Final = {
+    0: "timeout",
+    1: "node-not-found",
+    10: "not-supported",
+    11: "temporarily-unavailable",
+    12: "malformed-request",
+    13: "crash",
+    14: "abort",
+    20: "key-does-not-exist",
+    21: "key-already-exists",
+    22: "precondition-failed",
+    30: "txn-conflict",
+}
+"""The names of Maelstrom's errors by their codes.
+
+After error 0, 13 or any unlisted error, the request may still have taken effect.
+"""
+
+
+class MaelstromError(Exception):
+    """A node answered with an error; ``code`` is one of ``ERRORS``, or the node's own."""
+
+    def __init__(self, code: int, text: str) -> None:
+        super().__init__(": ".join(filter(None, (ERRORS.get(code, f"error {code}"), text))))
+        self.code: Final = code
+
+
+class MaelstromClient:
+    """A client of one node, which sends one request at a time."""
+
+    def __init__(self, node: Node) -> None:
+        """Connect to ``node``, of a system whose ``messages`` are a ``MaelstromNetwork``."""
+        self._node = node.name
+        self._sent = 0
+        self._connection = socket.create_connection((node.host, node.port()))
+        self._answers = self._connection.makefile("rb")
+
+    def ask(self, kind: str, **fields: object) -> AnswerBody:
+        """Send a request of the type ``kind``, and return the body of the answer.
+
+        ``answer.field("value", int)`` returns a field after checking its type.
+
+        Raises:
+            MaelstromError: The node answered with an error.
+            MalformedAnswer: The answer has the wrong type; or, later, a field is missing or wrong.
+            ConnectionError: The node has ended.
+        """
+        self._sent += 1
+        body = {"type": kind, "msg_id": self._sent, **fields}
+        self._connection.sendall(json.dumps(body, separators=(",", ":")).encode() + b"\n")
+        for line in self._answers:
+            body = json.loads(line)
+            if body.get("in_reply_to") == self._sent:
+                answer = AnswerBody(body, self._node, kind)
+                if answer["type"] == "error":
+                    raise MaelstromError(answer["code"], str(answer.get("text") or ""))
+                return answer
+            if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(
+                self._sent
+            ):
+                AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._sent}")
+        raise ConnectionError("the node has ended")
+
+    def close(self) -> None:
+        self._answers.close()
+        self._connection.close()

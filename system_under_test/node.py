@@ -1,0 +1,146 @@
+"""A node of a user's system, as passed to the methods of ``System``."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, TypeVar
+
+from hearsay.system_under_test.nodes.owner import as_user
+from hearsay.system_under_test.nodes.ports import LOOPBACK
+
+Value = TypeVar("Value")
+
+OUTPUT: Final = "server.log"
+"""The file in a node's directory that receives the node's output."""
+RECORDS: Final = (OUTPUT, "trace.jsonl")
+"""The files in a node's directory that Hearsay reads after the run; no fault touches them."""
+
+_LINES_MAX: Final = 5
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Node:
+    """One node of your system.
+
+    Attributes:
+        name: "n0", "n1" ...
+        host: The host of its ports; 127.0.0.1 unless the node has a host of its own
+            (``System.network``) or runs elsewhere.
+        ports: The numbers of its ports by their names; see ``port``.
+        members: Maps the name of every node, this one included, to its addresses by port name; see
+            ``address_of``.
+        peers: An address for each other node ("127.0.0.1:4711"), by its name.  Only this node may
+            use these addresses, or in ``System.connect`` only clients.  If nodes pass addresses on
+            to each other, use ``address_of``.
+        directory: The node's own directory, for its data.  It already exists, belongs to
+            ``System.user``, and outlives the node's process.
+        trace: A file to which the node may append its events, as JSON lines, so that the invariants
+            of its log are checked.  Its process finds the same path in ``$HEARSAY_TRACE``.  The
+            file is outside ``directory``, and no fault touches it.
+        user: The user that runs the node; ``None`` for the one that runs Hearsay.
+        prefix: The prefix of every key in this run if your system is already running
+            (``Controlled.address``); otherwise "".
+        workload: The name of the run's workload: "register".
+        role: Its role, one of ``System.roles``; "" if the system has none.
+        roles: The names of the nodes of each role: ``node.roles["shard"] == ("n1", "n2")``.
+        starts: How often the node has been started so far.  In ``System.command``, 0 means that
+            this is its first start, and anything else that it is a restart.  It is 0 again after a
+            fault has deleted the node's directory.
+        wipes: How often that has happened.  A node that lost its disk may have to join the cluster
+            in another way than at the beginning.
+        is_damaged: True once a fault has damaged or deleted its files.  An operator might then
+            start it with other options, so that it fetches its data from the others.
+        process: In ``System.connect``, the number of the process that needs the client.
+    """
+
+    name: str
+    ports: Mapping[str, int]
+    directory: Path
+    host: str = LOOPBACK
+    members: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    peers: Mapping[str, str] = field(default_factory=dict)
+    user: str | None = None
+    prefix: str = ""
+    workload: str = ""
+    role: str = ""
+    roles: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    starts: int = field(default=0, compare=False)
+    wipes: int = field(default=0, compare=False)
+    is_damaged: bool = field(default=False, compare=False)
+    process: int | None = None
+
+    @property
+    def trace(self) -> Path:
+        return self.directory.parent / f"{self.name}.jsonl"
+
+    def port(self, name: str | None = None) -> int:
+        """Return the number of one of the node's ports.
+
+        In ``System.command`` this is the port on which the node must listen.  In all other methods
+        it is the port to connect to.
+
+        Hearsay keeps a socket bound to the port, so that no other program takes it while the node
+        is down.  To bind it too, the node must set SO_REUSEADDR, as most servers do.
+
+        Args:
+            name: One of the names in ``System.ports``; the first if not given.
+
+        Raises:
+            LookupError: There is no such port.
+        """
+        return _named(self.ports, name)
+
+    def address_of(self, member: str, port: str | None = None) -> str:
+        """Return the address at which any node can reach ``member``, such as "127.0.0.1:4711".
+
+        The address leads through Hearsay's proxies, which detect the connecting node, so that each
+        link can be cut separately.  In a network of hosts, it is simply the member's own.
+
+        Args:
+            member: The name of any node, this one included.
+            port: One of the names in ``System.ports``; the first if not given.
+
+        Raises:
+            LookupError: There is no such node or port.
+        """
+        if member not in self.members:
+            raise LookupError(f"no node is named {member!r}; there are {list(self.members)}")
+        return _named(self.members[member], port)
+
+    def run(self, *command: object, stdin: str = "") -> str:
+        """Run a program, such as ``initdb``, to completion and return its standard output.
+
+        It runs in ``directory``, as the user that runs the node.
+
+        Raises:
+            RuntimeError: It failed; the message has its last lines.
+        """
+        words = [str(word) for word in command]
+        done: subprocess.CompletedProcess[str] = subprocess.run(  # noqa: S603  The command is the user's own.
+            words,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            cwd=self.directory,
+            check=False,
+            **as_user(self.user),
+        )
+        if done.returncode != 0:
+            lines = (done.stdout + done.stderr).strip().splitlines()[-_LINES_MAX:]
+            raise RuntimeError(
+                "\n".join((f"{words[0]} ended with exit code {done.returncode}", *lines))
+            )
+        return done.stdout
+
+
+def _named(ports: Mapping[str, Value], name: str | None) -> Value:
+    """Return ``ports[name]``, or the first value of ``ports`` if ``name`` is ``None``."""
+    if name is None:
+        return next(iter(ports.values()))
+    if name not in ports:
+        raise LookupError(f"no port is named {name!r}; System.ports has {list(ports)}")
+    return ports[name]

@@ -1,0 +1,291 @@
+"""Run a child process that reports when it is ready and is killed when its parent ends."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from hearsay.base.background import in_background
+from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.nodes.errors import NotReady, ProcessFailed
+
+START_TIMEOUT_S: Final = 30.0
+STOP_TIMEOUT_S: Final = 5.0
+_LOG_LINES: Final = 10
+_TRACE_LINES_MAX: Final = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class Death:
+    """A process that ended although nobody asked it to.
+
+    ``status`` is its exit code, or the negative number of the signal that killed it. If it was
+    rejected, ``offence`` says what it had done.
+    """
+
+    name: str
+    status: int
+    last_log_lines: tuple[str, ...]
+    offence: str = ""
+
+    @property
+    def cause(self) -> str:
+        return self.offence or describe(self.status)
+
+    def __str__(self) -> str:
+        return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
+
+
+def module_command(module: str) -> tuple[str, ...]:
+    """Return a command that does what ``python -m module`` does, with this copy of Hearsay.
+
+    It does without PYTHONPATH, which a user's program would inherit.
+    """
+    root = str(Path(__file__).parents[3])
+    program = (
+        f"import runpy, sys; sys.path.insert(0, {root!r}); "
+        f"runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
+    )
+    return sys.executable, "-P", "-c", program
+
+
+class ChildProcess:
+    """A process that runs ``python -m module arguments --parent PID``, where PID is this process.
+
+    It can be started again whenever it is not running. It runs in its own session, so that Ctrl-C
+    in our terminal does not reach it. Its stderr is appended to ``log``. Its descendants are paused
+    and killed with it. Start it from a long-lived thread, such as the main one: the kernel kills
+    the process when that thread ends (see ``die_with_parent``).
+
+    Before it is ready, it may name a child of its own in the field "pid" of a JSON line. That child
+    then gets all signals in its place, and the process must end when that child does.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        module: str,
+        arguments: Sequence[str],
+        log: Path,
+        on_death: Callable[[Death], None],
+    ) -> None:
+        """Prepare the process without starting it."""
+        self.name: Final = name
+        self._command = (*module_command(module), *arguments)
+        self._log = log
+        self._logged_before = 0
+        """The size in bytes of the child's output file when the child was last started."""
+        self._on_death = on_death
+        self.on_start: Callable[[], None] = lambda: None
+        """Called whenever there is a new process, before that is ready."""
+        self.start_timeout_s = START_TIMEOUT_S
+        self._process: asyncio.subprocess.Process | None = None
+        self._pid = 0
+        self._watch: asyncio.Task[None] | None = None
+        self._asked_to_end = False
+        self._offence = ""
+        self._has_paused = False
+        self._stopped: tuple[tree.TreeProcess, ...] = ()
+        """The paused processes: this one and its descendants."""
+
+    @property
+    def paused(self) -> bool:
+        return bool(self._stopped)
+
+    @property
+    def running(self) -> bool:
+        return self._process is not None and self._process.returncode is None
+
+    @property
+    def pid(self) -> int:
+        """Return the process ID.
+
+        Raises:
+            ProcessFailed: The child is not running.
+        """
+        if not self.running:
+            raise ProcessFailed(f"{self.name} is not running")
+        return self._pid
+
+    async def start(self, *more: str, inherited: Sequence[int] = ()) -> dict[str, Any]:
+        """Start the process; wait for the JSON line that says it is ready, and return its fields.
+
+        ``more`` are arguments, and ``inherited`` descriptors, for this start only. If the process
+        is already running, do nothing and return an empty dictionary.
+
+        Raises:
+            ProcessFailed: It ended, or was not ready in time and was killed.
+        """
+        if self.running:
+            return {}
+        await self._ended()
+        with self._log.open("ab") as log:
+            self._logged_before = log.tell()
+            process = await asyncio.create_subprocess_exec(
+                *self._command,
+                *more,
+                "--parent",
+                str(os.getpid()),
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=log,
+                pass_fds=inherited,
+                start_new_session=True,
+                env={"GRPC_VERBOSITY": "ERROR", **os.environ},
+            )
+        self._process, self._pid = process, process.pid
+        self._offence = ""
+        self._stopped = ()
+        self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
+        self._watch = in_background(self._watch_end(process))
+        ready = False
+        try:
+            self.on_start()
+            while "ready" not in (said := await self._next_line(process)):
+                self._pid = said["pid"]
+            ready = True
+        finally:
+            if not ready:
+                await self.kill()
+        if not self.running:
+            raise self._failed(self._offence or "exited right after it became ready")
+        self._asked_to_end = False
+        return said
+
+    def may_end(self) -> None:
+        """Expect the process to end by itself, so that its end is not reported as a death."""
+        self._asked_to_end = True
+
+    def reject(self, offence: str) -> None:
+        """Kill the process as if it had crashed; ``offence`` says why, after its name."""
+        self._offence = offence
+        if self.running:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
+
+    def note(self, text: str) -> None:
+        """Add a line of our own to the process's log."""
+        with suppress(OSError), self._log.open("a", encoding="utf-8") as log:
+            log.write(f"hearsay: {text}\n")
+
+    async def ended(self) -> None:
+        """Wait until the process is not running."""
+        await self._ended()
+
+    async def kill(self) -> None:
+        """Kill the process and its descendants (SIGKILL); return when all are dead.
+
+        Do nothing if it is not running.
+
+        Raises:
+            OutOfControl: One of them survives.
+        """
+        self._asked_to_end = True
+        if self.running:
+            tree.halt(self._pid)
+            await asyncio.to_thread(tree.kill, self._pid)
+        await self._ended()
+
+    async def terminate(self) -> int | None:
+        """Ask the process to end (SIGTERM), and kill it if it does not; return its exit status.
+
+        Return ``None`` if it was not running. The process may be paused. Children that it leaves
+        behind are killed.
+        """
+        if self._process is None or not self.running:
+            return None
+        started = await asyncio.to_thread(tree.living, self._pid)
+        self._asked_to_end = True
+        tree.send(started[:1], signal.SIGTERM)
+        tree.send(started, signal.SIGCONT)
+        try:
+            async with asyncio.timeout(STOP_TIMEOUT_S):
+                await self._ended()
+        except TimeoutError:
+            await self.kill()
+        await asyncio.to_thread(tree.end, started)
+        return self._process.returncode
+
+    async def pause(self) -> None:
+        """Stop the process and its descendants (SIGSTOP); return when none of them runs.
+
+        Raises:
+            ProcessFailed: The process is not running, or it or a descendant does not stop.
+        """
+        pid = self.pid
+        self._has_paused = True
+        try:
+            tree.halt(pid)
+            self._stopped = await asyncio.to_thread(tree.stop, pid)
+        except BaseException:  # Also if cancelled: no process may stay stopped.
+            tree.send(tree.living(pid), signal.SIGCONT)
+            raise
+        if not self._stopped:
+            raise ProcessFailed(f"{self.name} ended instead of pausing")
+
+    def resume(self) -> None:
+        """Let all paused processes run again (SIGCONT). Do nothing if none is paused.
+
+        Raises:
+            ProcessFailed: The child is not running.
+        """
+        _ = self.pid
+        stopped, self._stopped = self._stopped, ()
+        tree.send(stopped, signal.SIGCONT)
+
+    async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
+        assert process.stdout is not None
+        line = None
+        while line is None:
+            self._has_paused = self.paused
+            try:
+                async with asyncio.timeout(self.start_timeout_s):
+                    line = await process.stdout.readline()
+            except TimeoutError as error:
+                if not self._has_paused:  # Otherwise it has not had its time.
+                    late = f"{self.name} was not ready within {self.start_timeout_s:g} s"
+                    raise NotReady(late, self._last_log_lines()) from error
+        if not line:
+            status = await process.wait()
+            raise self._failed(self._offence or describe(status))
+        said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
+        return said
+
+    async def _watch_end(self, process: asyncio.subprocess.Process) -> None:
+        status = await process.wait()
+        if not self._asked_to_end:
+            self._on_death(Death(self.name, status, self._last_log_lines(), self._offence))
+
+    async def _ended(self) -> None:
+        """Wait until the process started last, if any, has exited and its exit has been handled."""
+        if self._watch is not None:
+            await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
+
+    def _failed(self, problem: str) -> ProcessFailed:
+        return ProcessFailed(f"{self.name} {problem}", self._last_log_lines())
+
+    def _last_log_lines(self) -> tuple[str, ...]:
+        if not self._log.exists():
+            return ()
+        logged = self._log.read_bytes()[self._logged_before :]
+        lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
+        last, fatal = lines[-_LOG_LINES:], fatal_line(lines)
+        # A long stack trace must not push out the line that says what went wrong.
+        return (fatal, *last) if fatal not in "\n".join(last) else tuple(last)
+
+
+def describe(status: int) -> str:
+    """Describe an exit status in words; as in ``subprocess``, a negative status is a signal."""
+    if status >= 0:
+        return f"ended with exit code {status}"
+    return f"was killed by {signal.Signals(-status).name}"

@@ -1,0 +1,59 @@
+"""Put this process under a supervisor.  The launcher does so before it starts the node.
+
+Every start of a node waits for this module's imports, so it has few.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import os
+import socket
+import struct
+from typing import Final
+
+from hearsay.system_under_test.nodes.call_numbers import native
+from hearsay.system_under_test.nodes.linux import call_libc
+
+KILLABLE: Final = b"killable"
+"""Sent with the listener if only a fatal signal interrupts a call that the supervisor holds."""
+_INTERRUPTIBLE: Final = b"interruptible"
+SIGN_OFF: Final = 1 << 30
+
+_PR_SET_NO_NEW_PRIVS: Final = 38
+_SET_MODE_FILTER: Final = 1
+_NEW_LISTENER: Final = 8
+_WAIT_KILLABLE_RECV: Final = 32
+
+
+def submit(channel: int, program: bytes) -> None:
+    """Install the filter ``program``, send its listener over the socket ``channel``, close both.
+
+    The filter holds for all descendants, and none of them can gain privileges by setuid programs.
+
+    Raises:
+        OSError: The kernel refuses.
+    """
+    call_libc("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    try:
+        listener, kind = _install(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV), KILLABLE
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        listener, kind = _install(program, _NEW_LISTENER), _INTERRUPTIBLE  # Before Linux 5.19.
+    with socket.socket(fileno=channel) as supervisor:
+        socket.send_fds(supervisor, [kind], [listener])
+    os.close(listener)
+
+
+def sign_off() -> None:
+    """Make a last trapped call, which shows the supervisor whether it has missed the one before."""
+    with contextlib.suppress(OSError):  # There is no such operation.
+        call_libc("syscall", native().numbers["seccomp"], SIGN_OFF, 0, 0)
+
+
+def _install(program: bytes, flags: int) -> int:
+    code = ctypes.create_string_buffer(program)
+    header = struct.pack("HP", len(program) // 8, ctypes.addressof(code))
+    return call_libc("syscall", native().numbers["seccomp"], _SET_MODE_FILTER, flags, header)

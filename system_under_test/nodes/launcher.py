@@ -1,0 +1,173 @@
+"""Start a user's program, and guard it: kill whatever it leaves running.
+
+    python -m hearsay.system_under_test.nodes.launcher --listens 127.0.0.1:PORT --directory D \\
+        --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX] \\
+        [--pipes STDIN STDOUT]
+
+The program is a child of this process, the *guard*.  On stdout the guard reports the program's
+process ID, and later that its port accepts connections.  The guard adopts orphans, so no descendant
+of the program can get away, whatever session or user it changes to.  When the program or the
+harness ends, the guard kills them all, and then ends as the program did.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import resource
+import select
+import signal
+import socket
+import sys
+from pathlib import Path
+from typing import Final, NoReturn
+
+from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.nodes.hand_over import sign_off, submit
+from hearsay.system_under_test.nodes.linux import call_libc, pidfd_open
+from hearsay.system_under_test.nodes.own import adopt_orphans, die_with_parent, say, say_ready
+from hearsay.system_under_test.nodes.owner import as_user
+from hearsay.system_under_test.nodes.ports import takes_datagrams
+
+POLL_INTERVAL_MS: Final = 20
+POLLS_PER_UDP_POLL: Final = 10
+"""Reading the kernel's tables of UDP sockets takes milliseconds, and 50 nodes may start at once."""
+CONNECT_TIMEOUT_S: Final = 1.0
+
+IPC_RMID: Final = 0
+
+CANNOT: Final = "hearsay: the launcher failed:"
+"""The beginning of the line in a node's log that says that the node is not to blame for its end."""
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--listens", required=True)
+    parser.add_argument("--directory", required=True)
+    parser.add_argument("--command", type=json.loads, required=True)
+    parser.add_argument("--environment", type=json.loads, default={})
+    parser.add_argument("--user")
+    parser.add_argument("--supervisor", type=int)
+    parser.add_argument("--filter", type=bytes.fromhex)
+    parser.add_argument("--pipes", type=int, nargs=2, default=())
+    parser.add_argument("--parent", type=int, required=True)
+    options = parser.parse_args()
+    try:
+        harness_end, guard, older = pidfd_open(options.parent), os.getpid(), _unused_segments()
+        adopt_orphans()
+        if options.supervisor is not None:
+            submit(options.supervisor, options.filter)
+        if (program := os.fork()) == 0:
+            _become_program(options, guard)
+        try:
+            for pipe in options.pipes:  # They must end with the program.
+                os.close(pipe)
+            _watch(program, harness_end, options.listens)
+        finally:
+            status = _sweep(program)
+        if options.supervisor is not None:
+            sign_off()
+        for segment, creator in _unused_segments() - older:
+            if creator == program:
+                with contextlib.suppress(OSError):
+                    call_libc("shmctl", segment, IPC_RMID, 0)
+    except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
+        sys.exit(f"{CANNOT} {options.command[0]}: {error}")
+    _end_with(status)
+
+
+def _become_program(options: argparse.Namespace, guard: int) -> NoReturn:
+    os.setsid()  # A script that signals its whole process group must not hit the guard.
+    adopt_orphans()  # While it lives, its daemons stay below it, and are paused with it.
+    os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
+    for standard, pipe in enumerate(options.pipes):
+        os.dup2(pipe, standard)
+        os.close(pipe)
+    os.chdir(options.directory)
+    environment = {**os.environ, **options.environment}
+    if options.user is not None:
+        account = as_user(options.user)
+        os.setgroups(account["extra_groups"])
+        os.setgid(account["group"])
+        os.setuid(account["user"])
+        own = ("HOME", "USER", "LOGNAME", "TMPDIR")
+        environment |= {name: account["env"][name] for name in own}
+    die_with_parent(guard)  # Only now: changing the user clears the parent-death signal.
+    os.execvpe(options.command[0], options.command, environment)  # noqa: S606  The user's own.
+
+
+def _watch(program: int, harness_end: int, listens: str) -> None:
+    """Wait until the program or the harness ends; report when ``listens`` accepts connections."""
+    host, _, port = listens.rpartition(":")
+    poll = select.poll()
+    poll.register(pidfd_open(program), select.POLLIN)
+    poll.register(harness_end, select.POLLIN)
+    with contextlib.suppress(OSError):  # The harness has ended, and its supervisor with it.
+        say(pid=program)
+        for count in itertools.count(1):
+            if poll.poll(POLL_INTERVAL_MS):
+                return
+            if _is_served((host, int(port)), or_udp=count % POLLS_PER_UDP_POLL == 0):
+                break
+        say_ready()
+        poll.poll()
+
+
+def _is_served(address: tuple[str, int], *, or_udp: bool) -> bool:
+    try:
+        socket.create_connection(address, timeout=CONNECT_TIMEOUT_S).close()
+    except OSError:
+        return or_udp and takes_datagrams(*address)
+    return True
+
+
+def _sweep(program: int) -> int:
+    """Kill the program and all its descendants; return its exit status, negative for a signal."""
+    os.kill(program, signal.SIGKILL)
+    status, killed = os.waitpid(program, 0)[1], set[int]()
+    with contextlib.suppress(ChildProcessError):  # Each survivor is, or has as ancestor, a child.
+        while True:
+            if not os.waitpid(-1, os.WNOHANG)[0]:
+                left = tree.living(os.getpid())[1:]
+                tree.end(left)
+                killed.update(process.pid for process in left)
+    if killed and not status:
+        sys.stderr.write(
+            "hearsay: the node's command ended, so what it had started was killed (processes"
+            f" {', '.join(map(str, sorted(killed)))}); a node must stay in the foreground\n"
+        )
+        sys.stderr.flush()
+    return os.waitstatus_to_exitcode(status)
+
+
+def _unused_segments() -> set[tuple[int, int]]:
+    """Return the ID and the creator of each piece of System V shared memory that nobody uses.
+
+    It would outlast its users until the machine restarts, and a machine has only 4,096 segments.
+    """
+    try:
+        rows = [line.split() for line in Path("/proc/sysvipc/shm").read_text().splitlines()[1:]]
+    except FileNotFoundError:  # This kernel has none.
+        return set()
+    return {
+        (int(segment), int(creator))
+        for _, segment, _, _, creator, _, users, *_ in rows
+        if users == "0"
+    }
+
+
+def _end_with(status: int) -> NoReturn:
+    """Exit with the code ``status``, or die of the signal ``-status``."""
+    if status < 0:
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        with contextlib.suppress(OSError):  # SIGKILL has no handler to remove.
+            signal.signal(-status, signal.SIG_DFL)
+        signal.raise_signal(-status)
+    os._exit(status)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,660 @@
+"""Start, kill and pause the nodes of a system, and tell how each one is.
+
+``Nodes`` knows nothing of faults.  What must take part in a node's life is an ``Attachment``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import pwd
+import re
+import shutil
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Coroutine,
+    Mapping,
+    Sequence,
+)
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Final, Literal, TypeAlias
+
+from hearsay.base.background import all_of
+from hearsay.base.errors import BadInput
+from hearsay.base.files import writing
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.histories.formats.traces import RESTART
+from hearsay.system_under_test.hosts.host import HARNESS, Host, on
+from hearsay.system_under_test.node import OUTPUT, Node
+from hearsay.system_under_test.nodes import launcher
+from hearsay.system_under_test.nodes.child import ChildProcess, Death
+from hearsay.system_under_test.nodes.errors import NotReady, OutOfControl, ProcessFailed
+from hearsay.system_under_test.nodes.holds import Holds
+from hearsay.system_under_test.nodes.owner import seeing_files_as
+from hearsay.system_under_test.nodes.polling import Polling
+from hearsay.system_under_test.nodes.ports import OUT_OF_RESOURCES, takes_datagrams
+from hearsay.system_under_test.system import Command, overrides
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+
+TRACE: Final = "HEARSAY_TRACE"
+"""The variable of a node's environment that holds ``Node.trace``."""
+
+POLL_INTERVAL_S: Final = 0.1
+CONNECT_MAX_S: Final = 2.0
+SILENCE_MAX_S: Final = 5.0
+"""Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
+
+HANG_UP_MAX_S: Final = 1.0
+"""The seconds in which a forwarded port closes a connection if no node is behind it."""
+
+LONE_START_MAX_S: Final = 5.0
+"""The seconds to wait for a restart while another node is down; it then goes on by itself."""
+
+RECOVERY_MAX_S: Final = 10.0
+"""The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
+
+DeathWatch: TypeAlias = Callable[[str, str, tuple[str, ...]], None]
+"""A callback for a node's death: its name, a text such as "was killed by SIGSEGV", its last lines."""
+
+
+class State(Enum):
+    """How a node is.  Clients connect only to one that is ``SERVING`` or ``PAUSED``."""
+
+    DOWN = auto()
+    STARTING = auto()
+    PAUSED_STARTING = auto()
+    SERVING = auto()
+    PAUSED = auto()
+
+
+_Change: TypeAlias = Literal["launch", "serve", "pause", "resume", "end"]
+
+_TRANSITIONS: Final[Mapping[State, Mapping[_Change, State]]] = {
+    State.DOWN: {"launch": State.STARTING},
+    State.STARTING: {"serve": State.SERVING, "pause": State.PAUSED_STARTING, "end": State.DOWN},
+    # It had opened its port just before it was paused.
+    State.PAUSED_STARTING: {"serve": State.PAUSED, "resume": State.STARTING, "end": State.DOWN},
+    State.SERVING: {"pause": State.PAUSED, "end": State.DOWN},
+    State.PAUSED: {"resume": State.SERVING, "end": State.DOWN},
+}
+"""Any other change leaves a node as it is: resuming a dead one, say."""
+
+
+@dataclass(frozen=True, slots=True)
+class Launch:
+    """More options for ``launcher``, and the descriptors that they name."""
+
+    arguments: Sequence[str] = ()
+    descriptors: Sequence[int] = ()
+
+
+class Attachment:
+    """Something that takes part in the life of every node.  By default it does nothing."""
+
+    def prepare(self, node: Node) -> None:
+        """Get ready for a node that Hearsay runs, just before its first start."""
+
+    async def rest(self, node: NodeId) -> None:
+        """Note that ``node`` is down, and that others may now touch its files."""
+
+    async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
+        """Start ``node`` by calling ``start``, or in another way.  Raises ``ProcessFailed``."""
+        del node
+        await start()
+
+    @asynccontextmanager
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+        """Surround the launch of a new process for ``node``, and add to it."""
+        del node, process
+        yield Launch()
+
+    def explains(self, death: Death) -> bool:
+        """Return whether an exit that nobody has asked for is no crash, and deal with it then."""
+        del death
+        return False
+
+
+@dataclass(slots=True)
+class _Member:
+    """One node: a child process of Hearsay, or else controlled through the user's methods."""
+
+    node: Node
+    state: State
+    process: ChildProcess | None = None
+    first_command: Command | None = None
+    start: asyncio.Task[None] | None = None
+
+    @property
+    def running(self) -> bool:
+        # A process is dead a moment before its end is handled.
+        return self.state is not State.DOWN if self.process is None else self.process.running
+
+    @property
+    def is_awake(self) -> bool:
+        return self.running and self.state in (State.STARTING, State.SERVING)
+
+    def change(self, change: _Change) -> None:
+        self.state = _TRANSITIONS[self.state].get(change, self.state)
+
+
+class Nodes:
+    """The nodes of one live run.
+
+    Attributes:
+        holds: The reasons for which nodes must not be started.
+        attachments: They are asked in this order; the first one's ``start`` surrounds the others'.
+        on_death: Is told of each crash, while the run lasts.
+        on_start: Is told of each new process, before that is ready.
+        hurry: While it is set, ``start`` returns at once, and the nodes go on starting.
+        patience_s: The least time limit for coming back after a fault.
+        is_set_up: True once the first start is over.
+        recovers_alone: If true, clients are kept from a system of one node until it is ready again.
+            Writes that queue up meanwhile would overtake reads, and so hide what a crash has lost.
+    """
+
+    def __init__(
+        self,
+        guarded: GuardedSystem,
+        polling: Polling,
+        host: Callable[[str], Host | None],
+        neighbours: Callable[[Node], Sequence[Node]],
+    ) -> None:
+        """``host`` is that of ``Network``; ``neighbours`` gives all nodes as one of them sees them."""
+        self.guarded: Final = guarded
+        self.holds: Final = Holds()
+        self.attachments: Sequence[Attachment] = ()
+        self.on_death: DeathWatch | None = None
+        self.on_start: Callable[[NodeId], None] = lambda _: None
+        self.hurry: Final = asyncio.Event()
+        self.patience_s = 0.0
+        self.is_set_up = False
+        self.recovers_alone = False
+        self._polling = polling
+        self._host = host
+        self._neighbours = neighbours
+        self._members: dict[str, _Member] = {}
+        self._bootstrap: asyncio.Task[None] | None = None
+        self._early_death: Death | None = None
+
+    async def add(self, nodes: Sequence[Node]) -> None:
+        """Ask the system how to run or reach each of ``nodes``, without starting them."""
+        self._members = {node.name: _Member(node, State.DOWN) for node in nodes}
+        await all_of(map(self._describe, self._members.values()))
+
+    async def _describe(self, member: _Member) -> None:
+        node, name = member.node, NodeId(member.node.name)
+        node.directory.mkdir(parents=True)
+        node.trace.touch()
+        if not overrides(self.guarded.system, "command"):
+            host, port = await self.guarded.address(node)
+            ports, prefix = {next(iter(node.ports)): port}, f"{node.directory.parents[1].name}-"
+            member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
+            member.change("launch")
+            return
+        if node.user is not None:
+            _hand_over(node, node.user)
+        member.first_command = await self.guarded.command(node, self._neighbours(node))
+        options = ["--listens", f"{node.host}:{node.port()}", "--directory", str(node.directory)]
+        options += [] if node.user is None else ["--user", node.user]
+        log = node.directory / OUTPUT
+        member.process = ChildProcess(name, launcher.__name__, options, log, self._died)
+        member.process.on_start = lambda: self.on_start(name)
+        for attachment in self.attachments:
+            attachment.prepare(node)
+
+    async def stop_starting(self) -> None:
+        """Cancel all starts, and leave the nodes that run elsewhere running, if that is possible."""
+        await asyncio.gather(*map(_cancel_start, self._members.values()), return_exceptions=True)
+        if self._bootstrap is not None:
+            await asyncio.gather(self._bootstrap, return_exceptions=True)
+        if self.is_set_up:
+            await all_of(map(self._release, self._members.values()))
+
+    async def _release(self, member: _Member) -> None:
+        with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
+            await self.resume(NodeId(member.node.name))
+            if member.process is None and not member.running:
+                await self.guarded.start(member.node)
+
+    async def close(self) -> None:
+        """End all processes that Hearsay has started, and remove the traces that stayed empty."""
+        members = self._members.values()
+        try:
+            await all_of(each.process.terminate() for each in members if each.process is not None)
+        finally:
+            for member in members:
+                with suppress(OSError):
+                    if not member.node.trace.stat().st_size:
+                        member.node.trace.unlink()
+
+    # --- how the nodes are -----------------------------------------------------
+
+    def __getitem__(self, name: str) -> Node:
+        """Return a node with the ports on which it listens, past the proxies."""
+        return self._members[name].node
+
+    @property
+    def all(self) -> tuple[Node, ...]:
+        return tuple(member.node for member in self._members.values())
+
+    def runs(self, name: str) -> bool:
+        return name in self._members and self._members[name].running
+
+    def is_awake(self, name: str) -> bool:
+        return self._members[name].is_awake
+
+    def serves(self, name: str) -> bool:
+        return self._members[name].state in (State.SERVING, State.PAUSED)
+
+    def is_up(self, node: NodeId) -> bool:
+        return self.runs(node) or node in self.starting()
+
+    def starting(self) -> Collection[NodeId]:
+        return [
+            NodeId(name) for name, it in self._members.items() if it.start and not it.start.done()
+        ]
+
+    def processes(self) -> dict[str, int]:
+        """Map each running node that Hearsay started to the ID of its top-level process."""
+        return {
+            name: member.process.pid
+            for name, member in self._members.items()
+            if member.process is not None and member.process.running
+        }
+
+    async def leader(self) -> NodeId | None:
+        if not overrides(self.guarded.system, "leader"):
+            return self._polling.leader()
+        named = await self.guarded.leader(self.all)
+        if named and named not in self._members:
+            names = ", ".join(self._members)
+            self.guarded.blame(f"leader() returned {named!r}; the nodes are {names}")
+        return NodeId(named) if named in self._members else None
+
+    async def sources(self) -> Mapping[NodeId, NodeId]:
+        return await self.guarded.sources(self.all)
+
+    async def unready(self, node: NodeId) -> str | None:
+        """Return why ``node`` is not ready for calls; ``None`` if it is."""
+        if (problem := await self._unconnected(node)) is not None:
+            return problem
+        try:
+            return await self.guarded.unready(self[node])
+        except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
+            return str(error)
+
+    async def wait_for(
+        self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
+    ) -> None:
+        """Wait for ``obstacle(node)`` to be ``None``; raise ``NotReady`` after ``seconds``."""
+        over = loop_deadline(seconds)
+        while (problem := await obstacle(node)) is not None:
+            self.require_no_early_death()
+            self.guarded.check()
+            if over():
+                late = f"{node} was not ready within {seconds:g} s: {problem}"
+                raise NotReady(late + self._see_log(node))
+            await pause(POLL_INTERVAL_S)
+
+    async def _unconnected(self, node: NodeId) -> str | None:
+        """Return why the first port of ``node`` is not open, or ``None`` if it is."""
+        at = self[node]
+        try:
+            with on(self._host(HARNESS)):
+                async with asyncio.timeout(CONNECT_MAX_S):
+                    _, writer = await asyncio.open_connection(at.host, at.port())
+        except OSError as error:
+            if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
+                raise
+            with on(host := self._host(node)):
+                # On loopback any program may have this UDP port, so it cannot disprove a kill.
+                is_own = host is not None or node in self.processes()
+                if is_own and takes_datagrams(at.host, at.port()):
+                    return None
+            why = f": {error}" if str(error) else ""
+            return f"nothing listens on {at.host}:{at.port()}{why}"
+        writer.close()
+        return None
+
+    # --- stopping and pausing --------------------------------------------------
+
+    async def kill(self, *nodes: NodeId) -> None:
+        """Kill ``nodes`` side by side; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""
+        await all_of(map(self._kill, nodes))
+
+    async def _kill(self, node: NodeId) -> None:
+        await _cancel_start(self._members[node])
+        await self.end_process(node)
+
+    async def end_process(self, node: NodeId) -> None:
+        """Kill the present process of ``node``, but not the start that may have launched it."""
+        member = self._members[node]
+        self._polling.end(node)
+        was_running = member.running
+        member.change("end")  # Beforehand: a kill that fails may have ended the node all the same.
+        if overrides(self.guarded.system, "kill") and was_running:
+            if member.process is not None:
+                member.process.may_end()
+            await self.guarded.order("kill", member.node)
+        if member.process is not None:
+            await member.process.kill()
+        await self._rest(node)
+        await self._require_silence(node)
+
+    async def terminate(self, node: NodeId) -> None:
+        member = self._members[node]
+        assert member.process is not None, "the catalogue refuses it for nodes that run elsewhere"
+        await _cancel_start(member)
+        self._polling.end(node)
+        await member.process.terminate()
+        member.change("end")
+        await self._require_silence(node)
+
+    async def _rest(self, node: NodeId) -> None:
+        for attachment in self.attachments:
+            await attachment.rest(node)
+
+    async def _require_silence(self, node: NodeId) -> None:
+        """Wait until nothing listens on the port of a node that was killed.
+
+        Raises:
+            OutOfControl: The port stays open, so the kill has not really ended the node.
+        """
+        over = loop_deadline(SILENCE_MAX_S)
+        at, runs_elsewhere = self[node], self._members[node].process is None
+        while await self._unconnected(node) is None:
+            if runs_elsewhere and await _hangs_up(at):
+                return
+            if over():
+                must = (
+                    "kill() must really end the node"
+                    if overrides(self.guarded.system, "kill")
+                    else "System.command must run the node itself, and not ask a service or a"
+                    " container to start it"
+                )
+                raise OutOfControl(
+                    f"{node} was killed, but something still listens on {at.host}:{at.port()};"
+                    f" {must}"
+                )
+            await pause(POLL_INTERVAL_S)
+
+    async def pause(self, node: NodeId) -> None:
+        """Suspend ``node``; raise ``ProcessFailed`` or ``UserCodeFailed`` if that fails."""
+        member = self._members[node]
+        if not member.running:
+            raise ProcessFailed(f"{node} is not running")
+        member.change("pause")
+        if overrides(self.guarded.system, "pause"):
+            await self.guarded.order("pause", member.node)
+        elif member.process is not None:
+            await member.process.pause()
+
+    async def resume(self, node: NodeId) -> None:
+        member = self._members[node]
+        if member.state not in (State.PAUSED, State.PAUSED_STARTING):
+            return
+        member.change("resume")
+        if overrides(self.guarded.system, "resume"):
+            await self.guarded.order("resume", member.node)
+        elif member.process is not None and member.process.running:
+            member.process.resume()
+
+    # --- starting --------------------------------------------------------------
+
+    async def start(self, *nodes: NodeId) -> None:
+        """Start those that are down and not held.  If a one-node system restarts, wait for it.
+
+        Without that wait, the next fault might hit a system that does not serve yet, and test
+        nothing. A larger cluster is not waited for: another fault may keep it from becoming ready.
+
+        Raises:
+            ProcessFailed: A node does not start.
+        """
+        if not (free := [node for node in nodes if node not in self.holds]):
+            return
+        self._bootstrap_after_outage()
+        starts = [self._begin_start(node) for node in free]
+        # A node may not listen before the others run.  One that stays down is restarted by a later
+        # step of the nemesis, which must therefore not wait for this one.
+        is_lone = not all(self.is_up(NodeId(name)) for name in self._members)
+        timeout = LONE_START_MAX_S if is_lone else None
+        try:
+            await self._unless_hurried(asyncio.wait(starts, timeout=timeout))
+        finally:
+            for start in (start for start in starts if not start.done()):
+                start.add_done_callback(_report_error)
+        # A start is cancelled if a crash point has killed its node meanwhile.
+        await asyncio.gather(*(it for it in starts if it.done() and not it.cancelled()))
+        if self.is_set_up and len(self._members) == 1 and not self.recovers_alone:
+            await self._unless_hurried(self._await_recovery(*free))
+
+    def restart(self, node: NodeId) -> bool:
+        """Let ``node`` start by itself, unless it is held or the run is over; return if it does."""
+        if may_start := self.on_death is not None and node not in self.holds:
+            self._begin_start(node).add_done_callback(_report_error)
+        return may_start
+
+    def _begin_start(self, node: NodeId) -> asyncio.Task[None]:
+        member = self._members[node]
+        if member.start is None or member.start.done():
+            member.start = asyncio.create_task(self._start(node))
+        return member.start
+
+    async def _unless_hurried(self, waiting: Coroutine[Any, Any, object]) -> None:
+        """Await ``waiting``, but give it up as soon as ``hurry`` is set."""
+        if not overrides(self.guarded.system, "command"):
+            await waiting  # A fault could not interrupt the user's ``start``.
+            return
+        tasks = asyncio.create_task(waiting), asyncio.create_task(self.hurry.wait())
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.gather(*done)
+        finally:
+            for task in tasks:
+                task.cancel()
+
+    async def _await_recovery(self, node: NodeId) -> None:
+        over = loop_deadline(RECOVERY_MAX_S)
+        while self.runs(node) and await self.unready(node) and not over():
+            await pause(POLL_INTERVAL_S)
+
+    def _bootstrap_after_outage(self) -> None:
+        """Begin ``System.bootstrap`` if no node runs or starts; each start waits for its end."""
+
+        async def bootstrap() -> None:
+            await all_of(self._rest(NodeId(name)) for name in self._members)
+            await self.guarded.bootstrap(self.all)
+
+        if self.is_set_up and overrides(self.guarded.system, "bootstrap"):
+            is_going_on = self._bootstrap is not None and not self._bootstrap.done()
+            if not (is_going_on or any(self.is_up(NodeId(name)) for name in self._members)):
+                self._bootstrap = asyncio.create_task(bootstrap())
+
+    async def _start(self, node: NodeId) -> None:
+        async def plainly() -> None:
+            is_restart = self.is_set_up and not self.runs(node)
+            await self.launch(node)
+            if is_restart and self.recovers_alone and len(self._members) == 1:
+                await self._await_recovery(node)
+            self.admit_clients(node)
+
+        if self._bootstrap is not None:
+            await asyncio.shield(self._bootstrap)  # A kill ends this start, but not the others.
+        start: Callable[[], Awaitable[None]] = plainly
+        for attachment in reversed(self.attachments):
+            start = partial(attachment.start, node, start)
+        try:
+            await start()
+        except ProcessFailed as failure:
+            problem, lines, at = failure.problem, failure.last_log_lines, self[node]
+            if isinstance(failure, NotReady) and self._members[node].process is not None:
+                problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
+            if self.on_death is not None:
+                self.on_death(node, f"did not start again: {problem}", lines)
+            raise self._failure(node, problem, lines) from failure
+
+    async def launch(self, node: NodeId) -> None:
+        """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` otherwise."""
+        member = self._members[node]
+        seconds = max(self.guarded.system.start_timeout_s, self.patience_s)
+        if not member.running:
+            self._polling.end(node)
+            if member.process is not None:
+                await member.process.ended()  # Its last exit is judged by what it had suffered.
+            before, member.node = member.node, replace(member.node, starts=member.node.starts + 1)
+            note_restart(before)
+            if member.process is None:
+                await self.guarded.start(before)
+                member.change("launch")
+                self.on_start(node)
+            else:
+                member.process.start_timeout_s = seconds
+                await self._spawn(member, member.process, before)
+        self._polling.begin(member)
+        if member.process is None:
+            await self.wait_for(node, self._unconnected, seconds)
+
+    async def _spawn(self, member: _Member, process: ChildProcess, node: Node) -> None:
+        name = NodeId(node.name)
+        await self._rest(name)
+        command, member.first_command = member.first_command, None
+        command = command or await self.guarded.command(node, self._neighbours(node))
+        environment = {TRACE: str(node.trace), **command.env}
+        arguments = [
+            "--command",
+            json.dumps(command.words),
+            "--environment",
+            json.dumps(environment),
+        ]
+        descriptors: list[int] = []
+        async with AsyncExitStack() as launching:
+            for attachment in self.attachments:
+                more = await launching.enter_async_context(attachment.launching(name, process))
+                arguments += more.arguments
+                descriptors += more.descriptors
+            member.change("launch")
+            try:
+                with on(self._host(name)):
+                    await process.start(*arguments, inherited=descriptors)
+            except BaseException as error:  # Also if it is cancelled: the process was killed.
+                member.change("end")
+                if isinstance(error, ProcessFailed):
+                    _require_launched(name, error.last_log_lines)
+                raise
+
+    def admit_clients(self, node: NodeId) -> None:
+        self._members[node].change("serve")
+
+    def note_damage(self, node: NodeId, *, is_wiped: bool) -> None:
+        """Let ``System.command`` know of damage; after a wipe, the next start is a first one."""
+        member = self._members[node]
+        member.node = at = replace(member.node, is_damaged=True)
+        if is_wiped:
+            member.node = replace(at, starts=0, wipes=at.wipes + 1)
+
+    # --- deaths ----------------------------------------------------------------
+
+    def _died(self, death: Death) -> None:
+        node = NodeId(death.name)
+        self._members[node].change("end")
+        _require_launched(node, death.last_log_lines)
+        if any(attachment.explains(death) for attachment in self.attachments):
+            return
+        if self.on_death is None:
+            self._early_death = self._early_death or death
+        elif self.is_by_design(death):
+            self.restart(node)
+        else:
+            self.on_death(node, death.cause, death.last_log_lines)
+
+    def is_by_design(self, death: Death) -> bool:
+        farewell = "\n".join(death.last_log_lines)
+        return any(re.search(it, farewell) for it in self.guarded.system.logs.restarts_after)
+
+    def require_no_early_death(self) -> None:
+        """Raise ``ProcessFailed`` if a node started but then died before the run began."""
+        if (death := self._early_death) is not None:
+            problem = f"{death.name} {death.cause} before the run began"
+            raise self._failure(death.name, problem, death.last_log_lines)
+
+    def _failure(self, node: str, problem: str, lines: tuple[str, ...]) -> ProcessFailed:
+        """Return the error for a node that did not start; ``lines`` is its latest output."""
+        if any("already in use" in line for line in lines):
+            problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
+        return ProcessFailed(problem + self._see_log(node), lines)
+
+    def _see_log(self, node: str) -> str:
+        log = self[node].directory / OUTPUT
+        return f"; see {log}" if log.exists() else ""
+
+
+async def _cancel_start(member: _Member) -> None:
+    if (start := member.start) is not None:
+        member.start = None
+        start.cancel()
+        await asyncio.wait([start])
+
+
+def _report_error(start: asyncio.Task[None]) -> None:
+    """Let the error of a start that nobody waits for end the run, unless the journal has it."""
+    if not start.cancelled():
+        with suppress(ProcessFailed):
+            start.result()
+
+
+def _hand_over(node: Node, user: str) -> None:
+    """Make ``user`` the owner of the node's directory and trace.
+
+    Raises:
+        BadInput: There is no such user, or the user cannot access a directory above it.
+    """
+    try:
+        account = pwd.getpwnam(user)
+        for path in (node.directory, node.trace):
+            shutil.chown(path, account.pw_uid, account.pw_gid)
+        with seeing_files_as(account.pw_uid, account.pw_gid):
+            list(node.directory.iterdir())
+    except KeyError:
+        raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
+    except PermissionError as error:
+        raise BadInput(
+            f"--store: the user {user!r}, who runs the nodes, cannot access {node.directory}; choose"
+            " a directory that every user can access, such as /tmp/runs"
+        ) from error
+
+
+def note_restart(node: Node) -> None:
+    """Mark the end of the node's previous life, if it wrote events.  Raises EnvironmentFailure."""
+    with writing(node.trace):
+        if node.trace.exists() and node.trace.stat().st_size:
+            with node.trace.open("ab") as file:
+                file.write(RESTART)
+
+
+def _require_launched(node: str, lines: Sequence[str]) -> None:
+    """Raise ``OutOfControl`` if the last log lines of a node blame its end on our launcher."""
+    for line in lines:
+        if launcher.CANNOT in line:
+            raise OutOfControl(f"cannot run {node}:{line.partition(launcher.CANNOT)[2]}")
+
+
+async def _hangs_up(node: Node) -> bool:
+    """Return whether the port of ``node`` closes a new connection at once, without a word.
+
+    Docker's published ports and SSH tunnels do that: they still accept when their node is dead.
+    """
+    try:
+        async with asyncio.timeout(HANG_UP_MAX_S):
+            reader, writer = await asyncio.open_connection(node.host, node.port())
+            with closing(writer):
+                return not await reader.read(1)
+    except OSError as error:  # A timeout is one, too.
+        return isinstance(error, ConnectionError)

@@ -1,0 +1,218 @@
+"""Stop and kill a process together with everything that it has started (Linux only).
+
+A database may serve its clients from child processes that have sessions of their own: a signal to
+the first process, or to its group, misses them. The functions here block, usually for milliseconds:
+call them in a thread.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from stat import S_IWUSR
+from typing import Final
+
+from hearsay.system_under_test.nodes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.nodes.linux import tgkill
+from hearsay.system_under_test.nodes.owner import read_as_owner
+
+PROC: Final = Path("/proc")
+LOOK_AGAIN_S: Final = 0.002
+LOOKS_MAX: Final = 2_500
+"""The number of polls (5 s in total) before giving up on a process that does not stop or end."""
+_ENDED: Final = frozenset("ZXx")
+_STOPPED: Final = _ENDED | frozenset("Tt")
+
+
+@dataclass(frozen=True, slots=True)
+class TreeProcess:
+    """One member of a process tree.
+
+    ``started`` is its start time in clock ticks since boot. This distinguishes it from a later
+    process that reuses the PID.
+    """
+
+    pid: int
+    started: int
+
+
+@dataclass(frozen=True, slots=True)
+class _Stat:
+    parent: int
+    state: str
+    started: int
+    pending: int
+    """A bit for each signal that waits for this very thread."""
+
+    @property
+    def can_run(self) -> bool:
+        is_bound_to_stop = self.state == "D" and self.pending >> signal.SIGSTOP - 1 & 1
+        return self.state not in _STOPPED and not is_bound_to_stop
+
+
+def living(root: int) -> tuple[TreeProcess, ...]:
+    """Return process ``root`` and its descendants, parents first, without those that have ended."""
+    stats = {int(path.name): _stat(path) for path in PROC.iterdir() if path.name.isdecimal()}
+    children: dict[int, list[int]] = {}
+    for pid, stat in stats.items():
+        if stat is not None and stat.state not in _ENDED:
+            children.setdefault(stat.parent, []).append(pid)
+    first = stats.get(root)
+    found = [] if first is None or first.state in _ENDED else [root]
+    for pid in found:  # The list grows during the loop.
+        found += children.get(pid, ())
+    return tuple(
+        TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
+    )
+
+
+def writing(root: int, file: Path) -> set[tuple[int, int]]:
+    """Return each (process, descriptor) by which descendants of ``root`` can write ``file``."""
+    found: set[tuple[int, int]] = set()
+
+    def look(process: Path) -> None:
+        for link in (process / "fd").iterdir():
+            with suppress(FileNotFoundError):  # It has been closed.
+                if link.lstat().st_mode & S_IWUSR and link.samefile(file):
+                    found.add((int(process.name), int(link.name)))
+
+    for member in living(root)[1:]:
+        with suppress(OSError):  # The process has ended.
+            read_as_owner(PROC / str(member.pid), look)
+    return found
+
+
+def halt(root: int) -> None:
+    """Send SIGSTOP to ``root`` alone, without blocking: a scan of the tree takes milliseconds."""
+    if (stat := _stat(PROC / str(root))) is not None:
+        send([TreeProcess(root, stat.started)], signal.SIGSTOP)
+
+
+def stop(root: int) -> tuple[TreeProcess, ...]:
+    """Stop ``root`` and its descendants (SIGSTOP); return them once all threads have stopped.
+
+    A child forked in the meantime is not missed: the tree is scanned repeatedly until every process
+    in it has stopped. A thread that waits for the disk, or for a supervisor, counts as stopped once
+    it is bound to stop when that wait ends.
+
+    Raises:
+        ProcessFailed: One of them does not stop.
+        OutOfControl: We lack permission to signal one of them.
+    """
+    running: list[TreeProcess] = []
+    for _ in range(LOOKS_MAX):
+        members = living(root)
+        threads = {member: _running_threads(member.pid) for member in members}
+        running = [member for member in members if threads[member]]
+        if not running:
+            return members
+        send(running, signal.SIGSTOP)
+        for member in running:  # The kernel may have left the signal to a thread that waits.
+            for thread in threads[member]:
+                with suppress(OSError):
+                    tgkill(member.pid, thread, signal.SIGSTOP)
+        _wait()
+    raise ProcessFailed(f"{_named(running)} did not stop after SIGSTOP")
+
+
+def kill(root: int) -> None:
+    """End ``root`` and its descendants (SIGKILL); return when none of them is left.
+
+    Raises:
+        OutOfControl: One of them survives, or we lack permission to signal it.
+    """
+    try:
+        members = stop(root)  # A stopped process starts no children that we would miss.
+    except ProcessFailed:
+        members = living(root)
+    end(members)
+
+
+def end(members: Iterable[TreeProcess]) -> None:
+    """Kill these processes (SIGKILL); return when none of them is left.
+
+    Raises:
+        OutOfControl: One of them survives, or we lack permission to signal it.
+    """
+    left = list(members)
+    for _ in range(LOOKS_MAX):
+        left = [member for member in left if lives(member)]
+        if not left:
+            return
+        send(left, signal.SIGKILL)
+        _wait()
+    raise OutOfControl(f"{_named(left)} survived SIGKILL")
+
+
+def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
+    """Send a signal to those of ``members`` that still live.
+
+    Raises:
+        OutOfControl: We lack permission to signal one of them.
+    """
+    for member in members:
+        if lives(member):
+            try:
+                with suppress(ProcessLookupError):
+                    os.kill(member.pid, number)
+            except PermissionError as error:
+                raise OutOfControl(
+                    f"cannot send {number.name} to {_named([member])}: {error}"
+                ) from error
+
+
+def lives(member: TreeProcess) -> bool:
+    """Return whether the process has not ended."""
+    stat = _stat(PROC / str(member.pid))
+    return stat is not None and stat.started == member.started and stat.state not in _ENDED
+
+
+def is_stopped(thread: int) -> bool:
+    """Return whether a thread has stopped or ended."""
+    stat = _stat(PROC / str(thread) / "task" / str(thread))
+    return stat is None or stat.state in _STOPPED
+
+
+def _wait() -> None:
+    # Other ways to sleep are trapped by a supervisor, and fail in a launcher that has outlived it.
+    select.select([], [], [], LOOK_AGAIN_S)
+
+
+def _running_threads(pid: int) -> list[int]:
+    """Return the threads of a process that can still execute its program."""
+    try:
+        threads = {int(path.name): _stat(path) for path in (PROC / str(pid) / "task").iterdir()}
+    except OSError:
+        return []  # It has ended.
+    return [thread for thread, stat in threads.items() if stat is not None and stat.can_run]
+
+
+def _stat(path: Path) -> _Stat | None:
+    """Read what the kernel reports about a process or thread; return ``None`` if it is gone.
+
+    The file is ``pid (name) state parent ...``, and a name may hold spaces and brackets.
+    """
+    try:
+        text = (path / "stat").read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return None
+    fields = text[text.rindex(")") + 2 :].split()
+    return _Stat(
+        parent=int(fields[1]), state=fields[0], started=int(fields[19]), pending=int(fields[28])
+    )
+
+
+def _named(members: Iterable[TreeProcess]) -> str:
+    """Name processes for a message: "process 4711 (postgres)"."""
+    names = []
+    for member in members:
+        name = "gone"
+        with suppress(OSError):
+            name = (PROC / str(member.pid) / "comm").read_text(encoding="utf-8").strip()
+        names.append(f"process {member.pid} ({name})")
+    return ", ".join(names)

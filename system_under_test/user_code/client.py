@@ -1,0 +1,328 @@
+"""Make calls through a user's clients, and turn every result or error into an outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from inspect import getattr_static
+from typing import Any, Final, Protocol, TypeAlias
+
+from hearsay.base.background import in_background
+from hearsay.base.mistakes import Raised, defined_at
+from hearsay.base.wall_clock import monotonic_ns
+from hearsay.histories.call import (
+    Call,
+    CompareAndSet,
+    Failed,
+    GenerateId,
+    Indeterminate,
+    Ok,
+    Outcome,
+    StockCall,
+    answers_with,
+)
+from hearsay.histories.values import freeze_outcome
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.system import Client
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.user_code.keys import with_prefix
+from hearsay.system_under_test.user_code.oddities import PLAIN, Oddity, SentOddities, oddities_in
+from hearsay.system_under_test.user_code.threads import Job, UserThread
+from hearsay.workloads.shapes import Answers, describe_shape, has_shape
+
+CLOSE_MAX_S: Final = 2.0
+
+Done = Callable[[Outcome, int], None]
+"""A callback for the end of a call: its outcome, and the ``monotonic_ns`` taken beside the call."""
+
+
+class OperationClient(Protocol):
+    """A client of the system under test: it makes the calls of one process, one at a time."""
+
+    @property
+    def asked(self) -> str:
+        """Return the last node contacted for the latest call; "" before the first call."""
+
+    def send(self, call: Call, done: Done) -> None:
+        """Send ``call`` to the system; ``done`` is called later, unless it is abandoned.
+
+        Whatever goes wrong in the system or in a user's code is an outcome.  An exception is
+        Hearsay's own trouble: it goes to the event loop's handler, and ends the run.
+        """
+
+    def abandon(self) -> None:
+        """Give up the call in flight, if there is one."""
+
+    async def call(self, call: Call) -> Outcome:
+        """Send ``call`` and wait for its outcome; if this is cancelled, abandon it."""
+        ended: asyncio.Queue[Outcome] = asyncio.Queue()
+        self.send(call, lambda outcome, _: ended.put_nowait(outcome))
+        try:
+            return await ended.get()
+        finally:
+            self.abandon()
+
+    async def close(self) -> None: ...
+
+
+class GuardedClient(OperationClient):
+    """Wraps a user's client for one node, and connects it at the first call.
+
+    If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.  If
+    the call is abandoned meanwhile, connecting goes on, and the next call waits for it.
+    """
+
+    def __init__(self, system: GuardedSystem, node: Node, nodes: Sequence[Node]) -> None:
+        self._system = system
+        self._nodes = nodes
+        self._node = node
+        self._thread = UserThread()
+        self._client: Client | None = None
+        self._connecting: asyncio.Task[Failed | Raised | None] | None = None
+        self._start: Callable[[Job], None] | None = None
+        self._in_flight: Job | asyncio.Task[None] | None = None
+        self._attributes: Mapping[str, object] = {}
+        """Those of the latest client: ``asked`` needs them even after a refusal has closed it."""
+        self._asked_of_class: object = None
+
+    @property
+    def connected(self) -> bool:
+        return self._client is not None
+
+    @property
+    def connecting(self) -> bool:
+        """Return whether the last call has got no further than waiting for the connection."""
+        return self._connecting is not None
+
+    @property
+    def asked(self) -> str:
+        """Return the node that got the last call: ``Client.asked``, or else the connected node."""
+        # This runs no code of the user, which could block.
+        named = self._attributes.get("asked", self._asked_of_class)
+        return named if isinstance(named, str) and named in self._node.members else self._node.name
+
+    def send(self, call: Call, done: Done) -> None:
+        """Make ``call``, which has an outcome whatever the user's client does.
+
+        The caller must abandon a call that takes too long.
+        """
+        if self._client is None or self._start is None or self._connecting is not None:
+            self._in_flight = in_background(self._connect_and_send(call, done))
+            return
+        asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
+        self._system.oddities_sent.add_those_of(call)
+        end = partial(self._end, call, done)
+        self._in_flight = job = Job(self._client.call, (asked,), self._system.clients_host, end)
+        self._start(job)
+
+    def abandon(self) -> None:
+        if self._in_flight is not None:
+            self._in_flight.cancel()
+            self._in_flight = None
+
+    async def close(self) -> None:
+        """Close the user's client; give up after ``CLOSE_MAX_S``."""
+        self.abandon()
+        if self._connecting is not None:
+            self._connecting.cancel()
+        await self._disconnect()
+        self._thread.close()
+
+    async def _disconnect(self) -> None:
+        client, self._client = self._client, None
+        if client is None:
+            return
+        try:
+            async with asyncio.timeout(CLOSE_MAX_S):
+                await self._system.run_client(client.close, thread=self._thread)
+        except TimeoutError:
+            pass  # A cut link may keep the client from closing.
+        except Raised as error:
+            if error.is_mistake:
+                self._system.blame(f"close(): {error}")
+
+    async def _connect_and_send(self, call: Call, done: Done) -> None:
+        self._connecting = self._connecting or asyncio.create_task(self._connect())
+        problem = await asyncio.shield(self._connecting)
+        self._connecting = None
+        if problem is None:
+            self.send(call, done)
+        elif isinstance(problem, Raised):
+            self._end(call, done, problem, monotonic_ns())
+        else:
+            self._tell(done, problem, monotonic_ns())
+
+    def _end(self, call: Call, done: Done, answer: object, at_ns: int) -> None:
+        outcome = answer if isinstance(answer, Raised) else self._outcome(call, answer)
+        if not isinstance(outcome, Raised):
+            self._tell(done, outcome, at_ns)
+        elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
+            self._in_flight = in_background(self._refused(done, Failed(outcome.said)))
+        elif outcome.is_mistake:
+            self._tell(done, Indeterminate(str(outcome)), at_ns, str(outcome))
+        else:
+            # Omit the line of code for errors of the system, so that calls that failed for the
+            # same reason are counted together.
+            self._tell(done, Indeterminate(outcome.said), at_ns)
+
+    async def _refused(self, done: Done, outcome: Failed) -> None:
+        await self._disconnect()  # Disconnect to discard any half-done transaction.
+        self._tell(done, outcome, monotonic_ns())
+
+    def _tell(self, done: Done, outcome: Outcome, at_ns: int, mistake: str | None = None) -> None:
+        # A call that timed out was abandoned and does not get here: it says nothing about the
+        # client.
+        self._in_flight = None
+        self._system.record_end(outcome, mistake)
+        done(outcome, at_ns)
+
+    def _outcome(self, call: Call, answer: object) -> Outcome | Raised:
+        try:
+            outcome = _outcome_in(answer, call, self._system.oddities_sent)
+            _require_shape(self._system.shapes, call, outcome)
+        except TypeError as error:
+            assert self._client is not None
+            shape = describe_shape(self._system.shapes, call)
+            explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
+            wrong = Raised(explained, defined_at(self._client.call))
+            self._system.blame(f"call(): {wrong}")
+            return wrong
+        return outcome
+
+    async def _connect(self) -> Failed | Raised | None:
+        """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+        seconds = self._system.system.clients.connect_timeout_s
+        try:
+            async with asyncio.timeout(seconds):
+                self._client = await self._system.connect(self._node, self._nodes, self._thread)
+        except TimeoutError:
+            self._thread.close()  # A plain function still blocks it.
+            self._thread = UserThread()
+            return Failed(f"no connection within {seconds:g} s")
+        except Raised as error:
+            if isinstance(error.__cause__, Exception) and not error.is_mistake:
+                return Failed(f"no connection: {error.__cause__}".rstrip(": "))
+            return error
+        self._start = self._system.starter(self._client.call, self._thread)
+        self._attributes = getattr(self._client, "__dict__", {})
+        self._asked_of_class = getattr_static(type(self._client), "asked", None)
+        return None
+
+
+Connections: TypeAlias = dict[str, GuardedClient]
+"""The clients of one process, by the names of their nodes."""
+
+
+class RoutedClient(OperationClient):
+    """The client of one Jepsen process: it routes calls to nodes, with a connection to each."""
+
+    def __init__(
+        self,
+        system: GuardedSystem,
+        nodes: Mapping[str, Node],
+        serves: Callable[[str], bool],
+        choose: Callable[[], str],
+        unfinished: list[Connections],
+    ) -> None:
+        """Prepare to create a ``GuardedClient`` for each node on first use.
+
+        Args:
+            system: The system whose clients these are.
+            nodes: All nodes by their names, with the ports where clients reach them.
+            serves: Returns whether clients may connect to a node now.
+            choose: A callback that returns the name of the node for the next call.
+            unfinished: A list that this process shares with its successors.  If a call times out
+                while connecting, its process is retired, but has sent nothing.  So it leaves its
+                connections here, and the next process goes on with them.
+        """
+        self._unfinished = unfinished
+        self._chosen = ""
+        self._system = system
+        self._nodes = nodes
+        self._serves = serves
+        self._choose = choose
+        self._clients: Connections = {}
+
+    @property
+    def asked(self) -> str:
+        """Return the node that the latest call went to; "" before the first."""
+        return self._clients[self._chosen].asked if self._chosen else ""
+
+    def send(self, call: Call, done: Done) -> None:
+        """Make ``call`` to one node.
+
+        If the node is known to be down, and there is no connection to it, it is ``Failed`` without
+        trying. (The proxy would accept the connection, and the outcome would then be
+        indeterminate.)
+        """
+        if not self._clients and self._unfinished:
+            self._clients = self._unfinished.pop(0)
+        self._chosen = name = self._choose()
+        if (client := self._clients.get(name)) is None:
+            client = GuardedClient(self._system, self._nodes[name], tuple(self._nodes.values()))
+            self._clients[name] = client
+        if not self._serves(name) and not client.connected:
+            done(Failed(f"no connection: {name} is down"), monotonic_ns())
+        else:
+            client.send(call, done)
+
+    def abandon(self) -> None:
+        if self._chosen:
+            self._clients[self._chosen].abandon()
+            if self._clients[self._chosen].connecting:
+                self._unfinished.append(self._clients)
+                self._clients, self._chosen = {}, ""
+
+    async def close(self) -> None:
+        """Close all clients at the same time, unless the last call was still connecting."""
+        self.abandon()
+        await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+
+def _outcome_in(answer: object, call: Call, sent: SentOddities) -> Outcome:
+    """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
+
+    ``sent`` has the oddities of the values in all calls so far.
+    """
+    if not isinstance(answer, Ok):
+        if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
+            return answer
+        raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
+    outcome = freeze_outcome(answer)
+    if not answers_with(call, len(outcome.values)):
+        raise TypeError(f"{answer!r} is not a valid answer to {call}")
+    if PLAIN.issuperset(map(type, outcome.values)):
+        return outcome
+    if isinstance(call, GenerateId) or not isinstance(call, StockCall):
+        return outcome
+    if (
+        isinstance(call, CompareAndSet)
+        and isinstance(outcome.values[0], bool)
+        and Oddity.BOOL not in sent
+    ):
+        raise TypeError(
+            f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
+            " there, or Failed(...) if nothing was replaced and the old value is unknown"
+        )
+    answers: tuple[Any, ...] = outcome.values
+    # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
+    values = tuple(
+        tuple(sorted(value, key=repr))
+        if type(value) is frozenset and Oddity.SET not in sent
+        else value
+        for value in answers
+    )
+    for oddity, part in oddities_in(values):
+        # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
+        if oddity not in sent and oddity is not Oddity.BOOL:
+            advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
+            raise TypeError(
+                f"{answer!r} contains {oddity.value}, but no call has sent such{advice}"
+            )
+    return Ok(values)
+
+
+def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
+    if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
+        raise TypeError(f"Ok({outcome.values!r:.200}) is not a valid answer to {call}")

@@ -1,0 +1,232 @@
+"""The clocks of programs that know nothing of Hearsay can be changed, as they can on Linux."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+
+import pytest
+
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.wall_clock import monotonic_ns, utc_now
+from hearsay.nemesis.clocks import leased_time
+from hearsay.nemesis.clocks.clocks import NodeClock
+from hearsay.nemesis.clocks.leased_time import vdso_obstacle
+from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.machine import Bumped, Drifting, Skewed, Strobing
+from hearsay.nemesis.supervisor.supervisor import Supervisor
+from tests.processes import TIMEOUT_S, eventually
+
+HOUR = 3_600 * SECOND
+"""The unit of all offsets here, so that no delay of a test can be taken for one."""
+SLOW = Drifting(-500_000)
+LAUNCHER = """
+import os, sys
+from hearsay.system_under_test.nodes.hand_over import submit
+submit(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
+os.execvp(sys.argv[3], sys.argv[3:])
+"""
+PYTHON = """
+import os, threading, time
+for line in open(0, "rb", buffering=0):
+    if line == b"wait\\n":
+        began = time.monotonic()
+        threading.Event().wait(0.02)
+        time.sleep(0.02)
+        assert time.monotonic() - began >= 0.04, "a wait ended early"
+    os.write(1, b"%r %r %r %r\\n" % (time.time(), time.time(), time.time(), time.monotonic()))
+"""
+"""It uses no buffers: taking a buffer's lock reads the clock, even after the answer is out."""
+SHOWING = (sys.executable, "-S", "-c", PYTHON)
+
+
+@pytest.fixture(autouse=True)
+def _short_leases(monkeypatch: pytest.MonkeyPatch) -> None:
+    if why := vdso_obstacle():
+        pytest.skip(why)
+    monkeypatch.setattr(leased_time, "LEASE_NS", 2 * MS)
+
+
+@pytest.fixture
+def clock() -> NodeClock:
+    return NodeClock("n0", [SLOW])
+
+
+@pytest.fixture(scope="module")
+def static(tmp_path_factory: pytest.TempPathFactory) -> str:
+    compiler = shutil.which("cc") or pytest.skip("there is no C compiler")
+    source, program = (
+        Path(__file__).with_name("showing.c"),
+        tmp_path_factory.mktemp("c") / "showing",
+    )
+    subprocess.run([compiler, source, "-o", program, "-pthread", "-static"], check=True)
+    return str(program)
+
+
+class Program:
+    """A program that prints its clocks when asked, as ``showing.c`` does."""
+
+    def __init__(self, process: asyncio.subprocess.Process, supervisor: Supervisor) -> None:
+        self.process, self.supervisor = process, supervisor
+
+    async def shown(self, request: str = "") -> list[float]:
+        assert self.process.stdin is not None
+        assert self.process.stdout is not None
+        self.process.stdin.write(f"{request}\n".encode())
+        line = await asyncio.wait_for(self.process.stdout.readline(), TIMEOUT_S)
+        assert line, "the program has ended"
+        return [float(word) for word in line.split()]
+
+    async def hours_ahead(self, request: str = "") -> list[int]:
+        shown = await self.shown(request)
+        true = (*[utc_now().timestamp()] * 3, monotonic_ns() / 1e9)
+        return [round((its - ours) / 3_600) for its, ours in zip(shown, true, strict=True)]
+
+
+@asynccontextmanager
+async def running(clock: NodeClock, command: Sequence[str]) -> AsyncIterator[Program]:
+    failures: list[Exception] = []
+    with closing(Supervisor("n0", clock.handlers, failures.append)) as supervisor:
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-c", LAUNCHER, str(supervisor.channel), supervisor.filter.hex()),
+            *command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            pass_fds=[supervisor.channel],
+        )
+        try:
+            yield Program(process, supervisor)
+        except BaseException:
+            process.kill()
+            raise
+        finally:
+            assert process.stdin is not None
+            process.stdin.close()
+            await process.communicate()
+    assert not failures
+
+
+def read_as(words: str) -> Evidence:
+    return Evidence(f"n0 read its clock, which {words}", effect=True)
+
+
+async def test_static_program_and_its_forked_child_show_the_wrong_time(
+    clock: NodeClock, static: str
+) -> None:
+    async with running(clock, [static]) as program:
+        assert await program.hours_ahead() == [0, 0, 0, 0]
+        await clock.impose(Bumped(2 * HOUR))
+        assert await program.hours_ahead("fork") == [2, 2, 2, 0]
+        await clock.impose(Skewed(-5 * HOUR))
+        assert await program.hours_ahead() == await program.hours_ahead("raw") == [-3, -3, -3, 0]
+        assert await clock.lift(Skewed(-5 * HOUR)) == read_as("was off by -10,800,000 ms")
+        assert await program.hours_ahead() == [2, 2, 2, 0]
+
+
+@pytest.mark.parametrize("hours", [1, -1])
+@pytest.mark.parametrize("wrong", [Skewed(HOUR), Drifting(1_000_000), SLOW], ids=str)
+async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
+    clock: NodeClock, static: str, wrong: Skewed | Drifting, hours: int
+) -> None:
+    clock._deviation._gained_ns = max(0, hours) * HOUR  # As if it had drifted for long.
+    await clock.impose(Bumped(hours * 3 * HOUR))
+    await clock.impose(wrong)
+    async with running(clock, [static]) as program:
+        for way in ("condition", "until", "sleep", "timerfd", "post"):
+            await program.shown(way)
+        assert ("ran slow" in program.supervisor.side_effect) == (wrong == SLOW)
+
+
+async def test_a_jump_ends_a_wait_that_began_before_it(clock: NodeClock, static: str) -> None:
+    async with running(clock, [static]) as program:
+        waiting = asyncio.create_task(program.hours_ahead("a day"))
+        await asyncio.to_thread(eventually, lambda: bool(program.supervisor._held))
+        await clock.impose(Skewed(25 * HOUR))
+        assert await waiting == [25, 25, 25, 0]
+
+
+async def test_a_signal_ends_a_wait_that_the_supervisor_holds(
+    clock: NodeClock, static: str
+) -> None:
+    await clock.impose(Skewed(HOUR))
+    async with running(clock, [static]) as program:
+        await program.shown("signal")
+
+
+async def test_pythons_waits_follow_a_clock_that_slows_down(clock: NodeClock) -> None:
+    async with running(clock, SHOWING) as program:
+        await program.shown("wait")
+        await asyncio.gather(program.shown("wait"), clock.impose(SLOW))
+        await program.shown("wait")
+
+
+async def test_a_deadline_that_cannot_follow_a_wrong_clock_is_a_side_effect(
+    clock: NodeClock, static: str
+) -> None:
+    async with running(clock, [static]) as program:
+        await program.shown("posix timer")
+        assert not program.supervisor.side_effect
+        await clock.impose(Skewed(HOUR))
+        await program.shown("posix timer")
+        assert "gave timer_settime a deadline" in program.supervisor.side_effect
+
+
+async def test_wrong_time_outlasts_a_restart_and_reaches_through_wrappers(
+    clock: NodeClock, static: str
+) -> None:
+    await clock.impose(Bumped(-2 * HOUR))
+    for command in ([static], ["sh", "-c", f"env -i {static}; true"]):
+        async with running(clock, command) as program:
+            assert await program.hours_ahead() == [-2, -2, -2, 0]
+
+
+async def test_monotonic_clock_neither_goes_back_nor_jumps(clock: NodeClock, static: str) -> None:
+    async with running(clock, [static]) as program:
+        await program.shown("watch")
+        await clock.impose(Strobing(Nanos(HOUR), Nanos(200_000)))
+        for condition in (Drifting(1_000_000), SLOW, Skewed(-HOUR), Bumped(HOUR)) * 10:
+            await clock.impose(condition)
+            await program.shown()
+            assert (await clock.lift(condition)).effect
+        await clock.heal()
+        assert await program.hours_ahead() == [10, 10, 10, 0]
+
+
+async def test_each_condition_is_shown_and_its_reading_proved(clock: NodeClock) -> None:
+    async with running(clock, SHOWING) as program:
+        assert (await program.hours_ahead())[0] == 0
+        await clock.impose(Skewed(HOUR))
+        unread = await clock.lift(Skewed(HOUR))
+        assert unread == Evidence("n0 did not read its clock meanwhile", effect=False)
+
+        await clock.impose(Bumped(HOUR))
+        assert (await program.hours_ahead())[0] == 1
+        assert await clock.lift(Bumped(HOUR)) == read_as("was off by +3,600,000 ms")
+
+        await clock.impose(Strobing(Nanos(HOUR), Nanos(5 * MS)))
+        for hours in (2, 1, 2):
+            while (await program.hours_ahead())[0] != hours:
+                pass
+        await clock.heal()
+        assert (await program.hours_ahead())[0] == 1
+
+
+async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: str) -> None:
+    async with running(clock, [static]) as program:
+        await clock.impose(Drifting(1_000_000))
+        while (await program.shown())[3] < monotonic_ns() / 1e9 + 0.02:
+            pass
+        assert "ran at 2 times the true speed" in (await clock.lift(Drifting(1_000_000))).words
+        before = monotonic_ns() / 1e9
+        assert (await program.shown())[3] > before + 0.02
+
+
+def test_another_processor_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
+    assert "only on x86-64, not on aarch64" in str(vdso_obstacle())

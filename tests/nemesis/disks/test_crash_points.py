@@ -1,0 +1,109 @@
+"""A program crashes exactly before or after the chosen call, and only then."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from hearsay.base.globs import matches
+from hearsay.base.wall_clock import pause
+from hearsay.nemesis.disks import crash_points
+from hearsay.nemesis.disks.crash_points import CrashPoints
+from hearsay.nemesis.effects import CALLS, Evidence, Moment
+from hearsay.system_under_test.nodes import tree
+from tests.nemesis.supervisor.supervised import Supervised, supervised
+
+pytestmark = pytest.mark.live
+
+SAVE = (
+    "[(os.write(file := os.open(f'd/{n}.tmp', os.O_WRONLY | os.O_CREAT), b'x'), os.fsync(file),"
+    " os.rename(f'd/{n}.tmp', f'd/{n}.wal')) for n in (1, 2, 3)]"
+)
+
+
+@contextmanager
+def crashable(tmp_path: Path) -> Iterator[tuple[Supervised, CrashPoints]]:
+    async def kill() -> None:
+        await asyncio.to_thread(tree.kill, program.process.pid)
+
+    (directory := tmp_path / "n0").mkdir()
+    (directory / "d").mkdir()
+    points = CrashPoints(directory, ["d/*.wal"], CALLS, kill)
+    with supervised(directory, points) as program:
+        yield program, points
+
+
+def sizes_in(directory: Path) -> dict[str, int]:
+    return {path.name: path.stat().st_size for path in directory.iterdir()}
+
+
+@pytest.mark.parametrize(
+    ("moment", "count", "glob", "said", "sizes"),
+    [
+        (Moment.BEFORE_WRITE, 2, "*.tmp", "before write of d/2.tmp", {"1.wal": 1, "2.tmp": 0}),
+        (Moment.AFTER_WRITE, 1, "d/2.*", "after write of d/2.tmp", {"1.wal": 1, "2.tmp": 1}),
+        (Moment.AFTER_SYNC, 1, "*", "after fsync of d/1.tmp", {"1.tmp": 1}),
+        (Moment.ANY, 3, "*", "d/1.tmp to d/1.wal", {"1.tmp": 1}),
+        (Moment.AFTER_RENAME, 2, "", "d/2.tmp to d/2.wal", {"1.wal": 1, "2.wal": 1}),
+    ],
+)
+async def test_the_crash_comes_at_the_chosen_call(  # noqa: PLR0917
+    tmp_path: Path, moment: Moment, count: int, glob: str, said: str, sizes: dict[str, int]
+) -> None:
+    with crashable(tmp_path) as (program, points):
+        await points.arm(moment, count, glob)
+        assert await asyncio.to_thread(program.do, SAVE) == ""
+        did = await points.report()
+    assert did.effect
+    assert did.words.startswith("n0 crashed")
+    assert did.words.endswith(said)
+    assert sizes_in(tmp_path / "n0" / "d") == sizes
+
+
+async def test_a_point_that_is_not_reached_is_said_so_and_forgotten(tmp_path: Path) -> None:
+    with crashable(tmp_path) as (program, points):
+        await points.arm(Moment.BEFORE_SYNC, 2, "1.*")
+        assert program.do(SAVE) == "ok"
+        assert await points.report() == Evidence("such calls of n0 on **/1.*: 1", False)
+        assert program.do(SAVE) == "ok"
+        assert await points.report() == Evidence()
+
+
+@pytest.mark.parametrize("glob", ["*", "**/*", "*.log", "a/*", "a/**/*.log", "**/b/*", "./a/?.log"])
+def test_a_glob_matches_what_pathlib_finds(tmp_path: Path, glob: str) -> None:
+    names = ("x.log", ".hidden", "a/y.log", "a/b/z.log", "a/b/z.txt")
+    (tmp_path / "a" / "b").mkdir(parents=True)
+    for name in names:
+        (tmp_path / name).touch()
+    found = {str(path.relative_to(tmp_path)) for path in tmp_path.glob(glob) if path.is_file()}
+    assert {name for name in names if matches(name, glob)} == found
+
+
+@pytest.mark.parametrize(
+    ("write", "states"),
+    [
+        ("os.write(file, b'new')", [b"o" * 1024 + b"n", b"o" * 1024 + b"ne"]),
+        ("os.writev(file, [b'n', b'e'])", [b"o" * 1024 + b"n"]),
+        ("os.pwrite(file, b'n' * 20, 500)", [b"o" * 500 + b"n" * 12 + b"o" * 512]),
+        ("os.pwrite(file, b'n' * 20, 0)", []),
+    ],
+)
+async def test_a_torn_write_leaves_only_what_a_crash_can(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: str, states: list[bytes]
+) -> None:
+    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
+    with crashable(tmp_path) as (program, points):
+        program.do("file = os.open('d/1.wal', os.O_RDWR | os.O_CREAT); os.write(file, b'o' * 1024)")
+        tearing = asyncio.create_task(points.tear(random.Random(1)))
+        while points._point is None:
+            await pause(0)
+        outcome = await asyncio.to_thread(program.do, write)
+        await points.disarm()
+        did = await tearing
+    assert (outcome, did.effect) == (("", True) if states else ("ok", False))
+    assert (tmp_path / "n0/d/1.wal").read_bytes() in (states or [b"n" * 20 + b"o" * 1004])

@@ -1,0 +1,207 @@
+"""A user's node with damaged files may refuse to start, but must not serve the damaged data."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import re
+import signal
+from collections.abc import AsyncIterator, Collection
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from hearsay import Node, Settling, System
+from hearsay.base.names import NodeId
+from hearsay.base.wall_clock import pause
+from hearsay.driver.system_file import load_system
+from hearsay.histories.call import Add, Ok, Read
+from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
+from hearsay.nemesis.disks import crash_points, disks
+from hearsay.nemesis.fault import (
+    Fault,
+    FillDisk,
+    FlipBit,
+    LoseDisk,
+    RestoreFile,
+    TearLog,
+    TruncateFile,
+    ZeroBlock,
+)
+from hearsay.nemesis.inject import inject, undo
+from hearsay.nemesis.target import All, AnyNode, Named
+from hearsay.system_under_test.definition import with_settings
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.processes import ROOT
+
+pytestmark = pytest.mark.live
+
+SYSTEM = ROOT / "tests" / "system_under_test" / "sets_on_disk.py"
+ELEMENTS = range(1, 50)
+
+
+class Watched(LiveSystem):
+    """A system with helpers to read the set at key "k1" on a node, and to add elements to it.
+
+    ``deaths`` gets a string with the node's name and exit status whenever a node's process dies.
+    """
+
+    deaths: tuple[str, ...] = ()
+
+    def pid(self, node: str) -> int:
+        return self.nodes.processes()[node]
+
+    async def read(self, node: int) -> tuple[int, ...]:
+        client = self.client(ProcessId(0), node)
+        outcome = await client.call(Read("k1"))
+        await client.close()
+        assert isinstance(outcome, Ok), outcome
+        (elements,) = outcome.values
+        assert isinstance(elements, tuple)
+        return tuple(int(element or 0) for element in elements)
+
+    async def add(self, node: int, *elements: int) -> bool:
+        """Add ``elements`` to the set on ``node``; return whether all were acknowledged."""
+        client = self.client(ProcessId(0), node)
+        outcomes = [await client.call(Add("k1", element)) for element in elements]
+        await client.close()
+        return all(isinstance(outcome, Ok) for outcome in outcomes)
+
+
+@asynccontextmanager
+async def sets(
+    tmp_path: Path, nodes: int = 1, *, faults: Collection[Fault] = (), **settings: str
+) -> AsyncIterator[Watched]:
+    system = with_settings(load_system(str(SYSTEM)), settings)
+    made = Watched(system, nodes, tmp_path / "nodes", random.Random(1), faults=faults)
+    async with made as running:
+
+        def died(node: str, status: str, _: tuple[str, ...]) -> None:
+            running.deaths += (f"{node} {status}",)
+
+        running.nodes.on_death = died
+        for number in range(nodes):
+            assert await running.add(number, *ELEMENTS)
+        yield running
+        assert running.deaths == ()
+
+
+async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path) -> None:
+    async with sets(tmp_path) as system:
+        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
+        assert flipped.effect
+        assert "flipped bit" in flipped.detail
+        did = await undo(flipped, system.parts)
+        assert did.effect
+        assert did.words.startswith("n0 refused to start, so the damage was undone: n0 ended with")
+        assert did.words.endswith("is damaged"), "the node's last line"
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
+    async with sets(tmp_path, checksums="no") as system:
+        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
+        assert (await undo(flipped, system.parts)).words == "n0 started despite its damaged files"
+        assert await system.read(0) != tuple(ELEMENTS)
+
+
+@pytest.mark.deep
+async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
+    async with sets(tmp_path, nodes=3, checksums="no") as system:
+        for fault in (FlipBit(Named((NodeId("n1"),))), RestoreFile(All()), ZeroBlock(AnyNode())):
+            done = await inject(fault, system.parts, random.Random(1))
+            assert done.nodes == ("n1",)
+            await undo(done, system.parts)
+        assert await system.read(0) == await system.read(2) == tuple(ELEMENTS)
+
+
+async def test_a_lost_disk_makes_the_next_start_a_first_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(disks, "STEADY_S", 0)
+    async with sets(tmp_path) as system:
+        kind, asked = type(system.guarded.system), list[Node]()
+        command = kind.command
+
+        def noting(self: System, node: Node) -> object:
+            asked.append(node)
+            return command(self, node)
+
+        monkeypatch.setattr(kind, "command", noting)
+        assert (
+            await undo(await inject(LoseDisk(All()), system.parts, random.Random(1)), system.parts)
+        ).effect
+        assert [(node.starts, node.wipes) for node in asked] == [(0, 1)]
+        assert await system.read(0) == ()
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("fault", "outcome", "state"),
+    [
+        (FlipBit, "the damage was undone", "every node serves"),
+        (TruncateFile, "it stays down", "left down with damaged files: n1"),
+    ],
+)
+async def test_a_damaged_node_may_die_later(
+    tmp_path: Path, fault: type[FlipBit | TruncateFile], outcome: str, state: str
+) -> None:
+    async with sets(tmp_path, nodes=2, checksums="no") as system:
+        notes = asyncio.Queue[str]()
+        system.disks.on_note = notes.put_nowait
+        await undo(
+            await inject(fault(Named((NodeId("n1"),))), system.parts, random.Random(1)),
+            system.parts,
+        )
+        os.kill(system.pid("n1"), signal.SIGKILL)
+        note = await asyncio.wait_for(notes.get(), 30)
+        assert note.startswith(f"n1 exited with damaged files, so {outcome}")
+        assert await system.settle(30) == Settling(summary=state)
+        assert await system.read(1) == tuple(ELEMENTS), "from n0, if n1 stays down"
+
+
+async def test_an_unfinished_write_is_cut_off(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
+    async with sets(tmp_path, faults=[TearLog(All())]) as system:
+        tearing = asyncio.create_task(inject(TearLog(All()), system.parts, random.Random(1)))
+        while system.disks._crashes[NodeId("n0")]._point is None:
+            await pause(0)
+        assert not await system.add(0, 50)
+        torn = await tearing
+        assert re.fullmatch(r"n0 crashed after \d+ bytes? of a write of sets.log", torn.detail)
+        assert (await undo(torn, system.parts)).effect
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
+    async with sets(tmp_path, faults=[FillDisk(All())]) as system:
+        unused = await inject(FillDisk(All()), system.parts, random.Random(1))
+        assert (await undo(unused, system.parts)).effect is False
+        full = await inject(FillDisk(All()), system.parts, random.Random(1))
+        assert not await system.add(0, 50)
+        did = await undo(full, system.parts)
+        assert did.effect
+        assert did.words.startswith("repaired the disk of n0; calls that failed: 1, first write of")
+        assert await system.add(0, 51)
+        assert await system.read(0) == (*ELEMENTS, 51)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("checksums", "code", "said"),
+    [("no", 1, "started despite its damaged files"), ("yes", 0, "refused to start")],
+)
+def test_a_run_catches_a_store_without_checksums(
+    tmp_path: Path, checksums: str, code: int, said: str
+) -> None:
+    done = hearsay_here(
+        *("run", "--system", SYSTEM, "--nodes", "1", "--workload", "set-full"),
+        *("--set", f"checksums={checksums}", "--faults", "damage"),
+        *("--time", "6", "--seed", "1", "--store", tmp_path),
+    )
+    assert (done.returncode, said in done.stdout) == (code, True), done

@@ -1,0 +1,97 @@
+"""A condition of a disk disturbs the calls that it should, on the node's files, and no others."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+from hearsay.base.names import Nanos
+from hearsay.nemesis.disks.faulty_disk import FaultyDisk
+from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
+from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.handler import Hold
+from tests.nemesis.supervisor.supervised import supervised
+
+pytestmark = pytest.mark.live
+
+SLOW = SlowToSync(Nanos(1_000_000))
+PREPARE = (
+    "new = lambda name: os.open(name, os.O_RDWR | os.O_CREAT);"
+    " file, sparse, log, other = map(new, ('data', 'sparse', 'server.log', '../n0-other'));"
+    " os.pwrite(file, b'sixsix', 0); os.pwrite(other, b'more than six', 0);"
+    " os.ftruncate(sparse, 1 << 20); os.mkfifo('fifo'); fifo = new('fifo');"
+    " appended = os.open('data', os.O_WRONLY | os.O_APPEND)"
+)
+NEEDS_ROOM = (
+    "os.write(appended, b'x')",
+    "os.write(file, bytes(7))",
+    "os.writev(file, [b'more', b'more'])",
+    "os.pwrite(file, b'more', 3)",
+    "os.pwritev(file, [b'mo', b're'], 3)",
+    "os.pwrite(sparse, b'x', 500_000)",
+    "os.sendfile(file, other, 0, 7)",
+    "os.ftruncate(file, 7)",
+    "os.truncate('data', 7)",
+    "os.posix_fallocate(file, 3, 4)",
+)
+NEEDS_NONE = (
+    "os.write(file, b'other')",
+    "os.pwritev(file, [b'ne', b'w'], 3)",
+    "os.ftruncate(file, 5)",
+    "new('created')",
+    "os.mkdir('directory')",
+    "os.rename('data', 'renamed')",
+    "os.unlink('sparse')",
+)
+SYNCS = ("os.fsync(file)", "os.fdatasync(file)", "os.fsync(os.open('.', 0))")
+SPARED = (
+    "os.write(log, b'x'); os.fsync(log)",
+    "os.write(other, bytes(99)); os.fsync(other)",
+    "os.write(fifo, b'x')",
+    "os.write(os.pipe()[1], b'x')",
+    "os.read(os.open('server.log', 0), 1); os.listdir()",
+)
+
+
+@pytest.mark.parametrize(
+    ("condition", "failing", "said"),
+    [
+        (None, {}, ""),
+        (Full(), dict.fromkeys(NEEDS_ROOM, "ENOSPC"), "failed: 10, first write of data (ENOSPC)"),
+        (ReadOnly(), dict.fromkeys(NEEDS_ROOM + NEEDS_NONE, "EROFS"), "that failed: 17"),
+        (FailingSync(), {SYNCS[0]: "EIO"}, "failed: 1, first fsync of data (EIO)"),
+        (SLOW, {}, "syncs that were held: 3, first fsync of data"),
+    ],
+)
+def test_a_condition_disturbs_its_calls_and_no_others(
+    tmp_path: Path, condition: DiskCondition | None, failing: Mapping[str, str], said: str
+) -> None:
+    (directory := tmp_path / "n0").mkdir()
+    disk = FaultyDisk(directory, [Full(), ReadOnly(), FailingSync(), SLOW])
+    with supervised(directory, disk) as program:
+        assert program.do(PREPARE) == "ok"
+        if condition is not None:
+            disk.impose(condition)
+        outcomes = {line: program.do(line) for line in SPARED + SYNCS + NEEDS_ROOM + NEEDS_NONE}
+        assert {line: error for line, error in outcomes.items() if error != "ok"} == failing
+        assert (disk.failed_at is not None) == bool(failing)
+        did = disk.lift(condition or Full())
+        assert said in did.words
+        assert did.effect is (None if condition is None else True)
+        assert program.do("os.write(appended, b'x'); os.fsync(file)") == "ok"
+        assert not program.failures
+
+
+def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
+    disk, sync = FaultyDisk(tmp_path, [SLOW]), SystemCall("sync", os.getpid(), (0,) * 6)
+    disk.impose(SLOW)
+    assert disk.lift(SLOW) == Evidence("syncs that were held: 0", effect=False)
+    disk.impose(SLOW)
+    disk.impose(SLOW)
+    assert disk.handle(sync) == Hold(0.002)
+    disk.lift(SLOW)
+    assert disk.handle(sync) == Hold(0.001)

@@ -1,0 +1,173 @@
+"""File faults hit bytes that a storage engine depends on, and their damage can be undone."""
+
+from __future__ import annotations
+
+import os
+import random
+from pathlib import Path
+
+import pytest
+
+from hearsay.nemesis.disks.named_files import BLOCK, SPARED, NamedFiles, content_size
+from hearsay.system_under_test.node import OUTPUT
+
+PATTERNS = ("wal/*.wal", "*.log")
+TEXT = b'["k1", 23]\n'
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Path:
+    (tmp_path / "n0").mkdir()
+    return tmp_path / "n0"
+
+
+@pytest.fixture
+def log(node: Path) -> Path:
+    (node / "wal").mkdir()
+    (node / OUTPUT).write_text("what the node prints is not its data")
+    return node / "wal" / "0.wal"
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
+    log: Path, node: Path, seed: int
+) -> None:
+    log.write_bytes(before := TEXT * 100)
+    files = NamedFiles(node, PATTERNS)
+    files.begin()
+    written = before + bytes(range(1, 256)) * 200
+    log.write_bytes(written + bytes(100_000))  # The zeros are preallocated space.
+    did = files.flip_bit(random.Random(seed))
+    damaged = log.read_bytes()
+    (at,) = (n for n, byte in enumerate(written) if damaged[n] != byte)
+    assert (damaged[at] ^ written[at]).bit_count() == 1
+    assert len(before) <= at < len(written) - SPARED
+    assert did.effect
+    assert f"of byte {at:,} of wal/0.wal" in did.words
+    assert files.originals.is_damaged
+    assert files.originals.mend()
+    assert log.read_bytes() == written + bytes(100_000)
+    assert not files.originals.is_damaged
+
+
+def test_file_that_the_node_has_written_anew_is_not_mended(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT * 100)
+    files = NamedFiles(node, PATTERNS)
+    files.flip_bit(random.Random(1))
+    files.originals.accept()
+    log.write_bytes(shorter := b"?")
+    assert not files.originals.mend()
+    assert log.read_bytes() == shorter
+
+
+def test_a_running_node_may_remove_a_file_meanwhile(
+    log: Path, node: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files = NamedFiles(node, PATTERNS)
+    # ``found`` lists the log, although the file does not exist.
+    monkeypatch.setattr(NamedFiles, "find", lambda *_: [log])
+    files.begin()
+    log.write_bytes(TEXT * 10_000)
+    assert files.flip_bit(random.Random(1)).effect
+
+
+@pytest.mark.parametrize("content", [None, b"", bytes(5_000)], ids=["none", "empty", "zeros"])
+def test_damage_that_finds_nothing_says_so(log: Path, node: Path, content: bytes | None) -> None:
+    if content is not None:
+        log.write_bytes(content)
+    files = NamedFiles(node, PATTERNS)
+    did = files.flip_bit(random.Random(1))
+    assert did.effect is False
+    assert "has not written to any file" in did.words
+    assert "'wal/*.wal' or '*.log'" in did.words
+    assert (log.read_bytes() if log.exists() else None) == content
+
+
+@pytest.mark.parametrize(
+    "content", [b"", b"\0", b"a", b"a\0", b"a" + bytes(200_000), bytes(70_000) + b"a\0"]
+)
+def test_zeros_at_the_end_are_no_content(tmp_path: Path, content: bytes) -> None:
+    (file := tmp_path / "file").write_bytes(content)
+    assert content_size(file) == len(content.rstrip(b"\0"))
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_block_that_holds_data_is_zeroed(log: Path, node: Path, seed: int) -> None:
+    data, hole = TEXT * 10, bytes(40 * BLOCK)
+    log.write_bytes(written := hole + data + hole + TEXT * 1_000 + hole)
+    files = NamedFiles(node, PATTERNS)
+    did = files.zero_block(random.Random(seed))
+    assert did.words.startswith(f"zeroed 4,096 bytes from byte {len(hole):,} of wal/0.wal")
+    assert log.read_bytes() == written.replace(data, bytes(len(data)), 1)
+    assert files.originals.mend()
+    assert log.read_bytes() == written
+
+
+def test_data_are_cut_off_and_not_just_preallocated_space(log: Path, node: Path) -> None:
+    log.write_bytes(written := TEXT * 100 + bytes(100_000))
+    files = NamedFiles(node, PATTERNS)
+    did = files.truncate(random.Random(1))
+    size = log.stat().st_size
+    assert size < 1_100
+    assert did.words.startswith(f"cut off {1_100 - size:,} bytes of data from byte {size:,} of wal")
+    assert files.originals.mend()
+    assert log.read_bytes() == written
+
+
+def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path: Path) -> None:
+    log.write_bytes(TEXT)
+    files = NamedFiles(node, PATTERNS)
+    copies = files.copy(tmp_path)
+    assert files.restore(copies).effect is False
+    log.write_bytes(TEXT * 2)
+    said = "put back an older copy of wal/0.wal (22 bytes), which differs from byte 11 on"
+    assert files.restore(copies).words == said
+    assert log.read_bytes() == TEXT
+
+
+def test_a_lost_disk_keeps_the_output_and_can_come_back(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT)
+    files = NamedFiles(node, ("*.other",))
+    assert files.wipe().words == "deleted all files: 1, with 11 bytes"
+    assert list(node.iterdir()) == [node / OUTPUT]
+    (node / "new").touch()
+    assert files.originals.mend()
+    assert (log.read_bytes(), (node / "new").exists()) == (TEXT, False)
+    assert list(node.parent.iterdir()) == [node]
+
+
+def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT * 100)
+    files = NamedFiles(node, PATTERNS)
+    files.flip_bit(random.Random(1))
+    log.write_bytes(b"")
+    assert files.originals.mend()
+    assert log.read_bytes() == TEXT * 100
+
+
+def test_mending_keeps_what_the_node_has_written_since(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT * 100)
+    files = NamedFiles(node, PATTERNS)
+    files.flip_bit(random.Random(1))
+    log.write_bytes(log.read_bytes() + b"more")
+    assert files.originals.mend()
+    assert log.read_bytes() == TEXT * 100 + b"more"
+
+
+@pytest.mark.parametrize("glob", ["*.conf", "wal/*.conf", "wal/**"])
+def test_a_file_that_the_node_never_writes_is_hit_only_by_a_glob(
+    log: Path, node: Path, glob: str
+) -> None:
+    log.with_suffix(".conf").write_bytes(TEXT)
+    files = NamedFiles(node, ("**/*",))
+    files.begin()
+    assert files.flip_bit(random.Random(1)).effect is False
+    assert "of wal/0.conf" in files.flip_bit(random.Random(1), glob).words
+
+
+def test_a_file_that_is_overwritten_in_place_is_hit(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT)
+    files = NamedFiles(node, PATTERNS)
+    files.begin()
+    os.utime(log, ns=(0, 0))
+    assert files.flip_bit(random.Random(1)).effect

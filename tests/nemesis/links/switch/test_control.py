@@ -1,0 +1,81 @@
+"""The switch in an event loop, with socket pairs in place of veth pairs."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import socket
+from collections.abc import AsyncIterator, Iterator
+from contextlib import ExitStack
+
+import pytest
+
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.nemesis.effects import Evidence, Link
+from hearsay.nemesis.links import layer
+from hearsay.nemesis.links.conditions import Cut, Flapping, Slow
+from hearsay.nemesis.links.switch.control import Port, Switch
+from tests.nemesis.links.switch.frames import ADDRESSES, datagram, segment
+
+AB = [Link("a", "b")]
+Cables = dict[str, tuple[socket.socket, socket.socket]]
+
+
+@pytest.fixture
+def cables() -> Iterator[Cables]:
+    """Yield the host's end and the switch's end of each cable."""
+    with ExitStack() as stack:
+        pairs = {end: socket.socketpair(type=socket.SOCK_DGRAM) for end in ADDRESSES}
+        for near, far in pairs.values():
+            stack.enter_context(far)
+            stack.enter_context(near).setblocking(False)
+        yield pairs
+
+
+@pytest.fixture
+async def switch(cables: Cables) -> AsyncIterator[Switch]:
+    ports = {end: Port(ADDRESSES[end], far) for end, (_, far) in cables.items()}
+    async with Switch(ports, random.Random(1)) as switch:
+        yield switch
+
+
+async def carried(cables: Cables, frame: bytes) -> bytes:
+    """Send ``frame`` from a; return the next frame that b gets."""
+    cables["a"][0].send(frame)
+    async with asyncio.timeout(20):
+        return await asyncio.get_running_loop().sock_recv(cables["b"][0], 100)
+
+
+@pytest.mark.parametrize("condition", [Cut(), Flapping(Nanos(100 * SECOND))], ids=repr)
+async def test_what_was_sent_during_a_cut_is_lost_even_if_it_was_not_read_yet(
+    switch: Switch, cables: Cables, condition: Cut | Flapping
+) -> None:
+    await switch.impose(AB, condition)
+    cables["a"][0].send(datagram("a", "b", b"lost"))
+    assert await switch.lift(AB, condition) == Evidence("dropped 1 packet on 1 link", effect=True)
+    assert (await carried(cables, datagram("a", "b", b"next"))).endswith(b"next")
+    assert switch.carries_peers
+
+
+async def test_a_delayed_packet_arrives_by_itself(switch: Switch, cables: Cables) -> None:
+    await switch.impose(AB, Slow(Nanos(MS)))
+    for word in (b"one", b"two"):
+        assert (await carried(cables, datagram("a", "b", word))).endswith(word)
+    assert await switch.heal() == "delayed 2 packets on 1 link"
+
+
+async def test_only_data_on_undisturbed_links_show_that_a_paused_node_runs(
+    switch: Switch, cables: Cables, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def is_silence(frame: bytes) -> bool | None:
+        switch.expect_silence("a")
+        await carried(cables, frame)
+        return switch.was_silent("a")
+
+    monkeypatch.setattr(layer, "UNDER_WAY_S", 0.0)
+    data = segment("a", "b", (1, 2), data=b"x")
+    assert await is_silence(segment("a", "b", (1, 2))) is True
+    assert await is_silence(data) is False
+    assert await is_silence(datagram("a", "b")) is False
+    await switch.impose([Link("b", "a")], Cut())
+    assert await is_silence(data) is None

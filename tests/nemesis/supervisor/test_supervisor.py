@@ -1,0 +1,198 @@
+"""A supervisor shows its handlers the calls that they trap, and does what they decide."""
+
+from __future__ import annotations
+
+import errno
+import math
+import os
+import shutil
+import subprocess
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from queue import Queue
+
+import pytest
+
+from hearsay.nemesis.supervisor import trial
+from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
+from hearsay.nemesis.supervisor.filter import Trap, traps_of
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.system_under_test.nodes import tree
+from tests.nemesis.supervisor.supervised import supervised
+from tests.processes import TIMEOUT_S
+
+pytestmark = pytest.mark.live
+
+OPEN = "file = os.open('data', os.O_RDWR | os.O_CREAT); os.ftruncate(file, 4096)"
+OLD_KERNEL = "hand_over._WAIT_KILLABLE_RECV = 1 << 20"
+"""Makes this kernel reject the flag, as those before 5.19 do."""
+
+
+class Scripted:
+    """A handler that notes the files of each call, and then asks ``decide``."""
+
+    def __init__(self, *traps: Trap, decide: Callable[[], Decision] = lambda: None) -> None:
+        self.traps = traps
+        self.decide = decide
+        self.seen: Queue[tuple[str, ...]] = Queue()
+
+    def handle(self, call: SystemCall) -> Decision:
+        self.seen.put(call.paths)
+        return self.decide()
+
+
+def test_a_call_names_its_files(tmp_path: Path) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "link").symlink_to("real")
+    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat").when(2, os.O_DSYNC))
+    expected = {
+        "os.fsync(file)": ["data"],
+        "mmap.mmap(file, 4096).flush()": ["data"],
+        "os.rename('data', 'link/../link/new')": ["data", "real/new"],
+        "os.rename('new', 'old', src_dir_fd=os.open('real', 0))": ["real/new", "old"],
+        "os.open('link/direct', os.O_CREAT | os.O_DSYNC)": ["real/direct"],
+        "os.open(f'/dev/fd/{file}', os.O_DSYNC)": ["old"],
+        "os.open('/proc/thread-self/cwd/link/../old', os.O_DSYNC)": ["old"],
+        "os.symlink('/proc/self/cwd', 'here'); os.open('here/old', os.O_DSYNC)": ["old"],
+        "os.unlink('old'); os.fdatasync(file)": ["old"],
+        "os.fsync(os.pipe()[1])": [],
+        "os.fsync(999)": [],
+        "ctypes.CDLL(None).rename(None, None)": [],
+    }
+    with supervised(tmp_path, handler) as program:
+        program.do(OPEN)
+        for line, names in expected.items():
+            program.do(line)
+            assert handler.seen.get_nowait() == tuple(f"{tmp_path}/{name}" for name in names), line
+        assert handler.seen.empty()
+        assert not program.failures
+
+
+@pytest.mark.parametrize(
+    "view",
+    [
+        "os.chroot('.'); os.symlink('/real', 'data')",
+        "os.mkdir('data'); linux.mount('real', 'data', flags=linux.BIND)",
+    ],
+    ids=["another root", "another mount"],
+)
+def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "real" / "log").touch()
+    handler = Scripted(Trap("openat").when(2, os.O_DSYNC), Trap("fsync"))
+    with supervised(tmp_path, handler) as program:
+        program.do("from hearsay.system_under_test.nodes import linux")
+        private = "linux.mount('none', '/', flags=linux.ALL_PRIVATE)"
+        if program.do(f"linux.unshare(linux.NEW_MOUNT); {private}") != "ok":
+            pytest.skip("only root has a view of its own")
+        assert program.do(f"{view}; os.fsync(os.open('data/log', os.O_DSYNC))") == "ok"
+        assert [handler.seen.get_nowait() for _ in range(2)] == [(f"{tmp_path}/real/log",)] * 2
+
+
+def test_a_call_that_a_signal_interrupts_in_the_queue_is_a_side_effect(tmp_path: Path) -> None:
+    released = threading.Event()
+
+    def block() -> None:
+        released.wait(TIMEOUT_S)
+
+    busy = Scripted(Trap("fsync"), Trap("fdatasync"), decide=block)
+    with supervised(tmp_path, busy) as program:
+        program.do(f"{OPEN}; import signal; signal.signal(signal.SIGALRM, lambda *_: None)")
+        program.do("other = threading.Thread(target=os.fsync, args=[file]); other.start()")
+        busy.seen.get(timeout=TIMEOUT_S)
+        assert not program.supervisor.side_effect
+        ticks = "signal.setitimer(0, 0.001, 0.001)"
+        sync = "libc = ctypes.CDLL(None, use_errno=True); libc.fdatasync(file)"
+        fail = "signal.setitimer(0, 0); raise OSError(ctypes.get_errno(), '')"
+        assert program.do(f"{ticks}; {sync}; {fail}") == "EINTR"
+        released.set()
+        program.do("hand_over.sign_off()")
+        assert "may have failed with EINTR" in program.supervisor.side_effect
+
+
+@pytest.mark.parametrize("kernel", ["", OLD_KERNEL])
+def test_a_held_call_goes_on_to_the_next_handler(tmp_path: Path, kernel: str) -> None:
+    released = threading.Event()
+
+    def hold() -> Decision:
+        return None if released.is_set() else Hold(0.001, hold)
+
+    holds = Scripted(Trap("fsync"), decide=hold)
+    fails = Scripted(Trap("fsync"), Trap("fdatasync"), decide=lambda: Answer(errno.EIO))
+    last = Scripted(Trap("fsync"))
+    with supervised(tmp_path, holds, fails, last, before=kernel) as program:
+        assert program.do(f"{OPEN}; os.fdatasync(file)") == "EIO"
+        assert holds.seen.empty()
+        program.begin("os.fsync(file)")
+        holds.seen.get(timeout=30)
+        assert fails.seen.qsize() == 1
+        released.set()
+        assert program.outcome() == "EIO"
+        assert last.seen.empty()
+
+
+def test_a_process_can_be_stopped_while_its_main_thread_is_held(tmp_path: Path) -> None:
+    holds = Scripted(Trap("fsync"), decide=lambda: Hold(math.inf))
+    with supervised(tmp_path, holds) as program:
+        program.do(f"{OPEN}; other = threading.Thread(target=threading.Event().wait)")
+        program.begin("other.start(); os.fsync(file)")
+        holds.seen.get(timeout=30)
+        (stopped,) = tree.stop(program.process.pid)
+        threads = {int(path.name) for path in Path(f"/proc/{stopped.pid}/task").iterdir()}
+        assert [tree.is_stopped(other) for other in threads - {stopped.pid}] == [True]
+
+
+def test_a_handler_that_fails_is_reported_once_and_harms_no_call(tmp_path: Path) -> None:
+    def decide() -> Decision:
+        raise ZeroDivisionError
+
+    with supervised(tmp_path, Scripted(Trap("fsync"), decide=decide)) as program:
+        assert program.do(f"{OPEN}; os.fsync(file); os.fsync(file)") == "ok"
+        assert [type(error) for error in program.failures] == [ZeroDivisionError]
+
+
+def test_no_thread_or_descriptor_is_left(tmp_path: Path) -> None:
+    def held() -> tuple[set[threading.Thread], set[Path]]:
+        return set(threading.enumerate()), {path.resolve() for path in fds.iterdir()}
+
+    fds = Path("/proc/self/fd")
+    threads, files = held()
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        program.do(f"{OPEN}; os.fsync(file)")
+    assert held()[0] <= threads
+    assert held()[1] <= files
+
+
+def compiled(directory: Path, source: str, *flags: str) -> Path:
+    program = directory / "program"
+    command = ("cc", "-x", "c", "-", "-static", *flags, "-o", str(program))
+    if not shutil.which("cc") or subprocess.run(command, input=source.encode()).returncode:  # noqa: PLW1510
+        pytest.skip("no C compiler builds static programs here")
+    return program
+
+
+def test_a_static_child_is_supervised(tmp_path: Path) -> None:
+    source = "#include <errno.h>\n#include <unistd.h>\nint main() { return fsync(1) ? errno : 0; }"
+    static = compiled(tmp_path, source)
+    with supervised(tmp_path, Scripted(Trap("fsync"), decide=lambda: Answer(errno.EIO))) as program:
+        assert program.do(f"raise OSError(subprocess.call('{static}'), '')") == "EIO"
+
+
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="needs the calls of i386")
+def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
+    source = 'void _start() { __asm__("mov $1, %eax; mov $0, %ebx; int $0x80"); }'
+    foreign = compiled(tmp_path, source, "-nostdlib")
+    if subprocess.call(foreign):
+        pytest.skip("this kernel runs no 32-bit programs")
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        assert program.do(f"subprocess.check_call('{foreign}')") == "ok"
+        assert "32-bit program" in str(*program.failures)
+
+
+def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_path: Path) -> None:
+    with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
+        ask = "from hearsay.nemesis.supervisor import trial; why = trial.obstacle()"
+        assert program.do(f"import site; site.main(); {ask}") == "ok"
+        assert program.do("assert 'WSL2' in why, why") == "ok"
+    assert trial.obstacle() is None

@@ -1,0 +1,250 @@
+"""The kinds of faults that a system suffers follow from what it can do, its own faults included."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from hearsay import Files, Node, System, fault
+from hearsay.base.errors import BadInput
+from hearsay.base.names import SECOND, Nanos
+from hearsay.driver.planning import left_out
+from hearsay.driver.system_file import load_system
+from hearsay.lab.own_faults import SIMULATED
+from hearsay.nemesis import schedule, supported, toml_schedule
+from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
+from hearsay.nemesis.fault import Custom, FlipBit, Kill, kind_of
+from hearsay.nemesis.kinds import faults_of
+from hearsay.nemesis.parts import Capability
+from hearsay.nemesis.plan import plan
+from hearsay.nemesis.supported import Means, catalogue_of
+from hearsay.nemesis.target import AnyNode, Leader, Role
+from hearsay.runs.options import RunOptions
+from hearsay.runs.system_table import BUILT_IN
+from tests.nemesis.fake_system import node_names
+from tests.system_under_test.test_definition import Base, method, system
+
+THREE = node_names(3)
+
+
+class Store(Base):
+    roles = {"router": 1, "shard": 2}
+    command = method
+
+    @fault
+    def compact(self, node: Node) -> None:
+        """The node rewrites
+        its table.
+
+        This takes a while.
+        """
+
+    @fault(target="router")
+    def read_only(self, _: Node) -> Iterator[None]:
+        yield
+
+
+def faults(made: System, kind: str) -> set[str]:
+    return set(map(kind_of, faults_of(catalogue_of(made).forms(kind, THREE))))
+
+
+@pytest.mark.parametrize(
+    ("methods", "kind", "expected"),
+    [
+        ("command", "kill:all", "kill kill:terminate pause"),
+        ("address kill start", "kill:all", "kill"),
+        ("address pause resume", "kill:rolling", "pause"),
+        ("command add_node remove_node", "membership", "membership:remove"),
+        ("command transfer_leadership", "membership", "membership:transfer"),
+        ("address cut heal", "partition:non-transitive", "partition:non-transitive"),
+        ("command", "disk", "disk:full disk:slow disk:fail-sync disk:read-only"),
+    ],
+)
+def test_a_kind_keeps_the_variants_that_are_possible(
+    methods: str, kind: str, expected: str
+) -> None:
+    assert faults(system(**dict.fromkeys(methods.split(), method)), kind) == set(expected.split())
+
+
+def test_a_missing_method_is_named() -> None:
+    with pytest.raises(ImpossiblePlan, match=r"Store needs add_node\(\) and remove_node\(\)"):
+        faults(system(command=method), "membership")
+
+
+def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
+    made = system(command=method, files=Files(durable=("*.log",)))
+    assert faults(made, "power") == {"power"}
+    assert "power" not in faults(made, "kill:all")
+    assert not {"power", "clock:skew", "crash:torn", "crash", "disk"} & {
+        *catalogue_of(made).routine()
+    }
+
+
+def test_all_has_partitions_for_nodes_elsewhere_only_if_they_can_be_cut() -> None:
+    assert "partition" not in catalogue_of(system(address=method)).routine()
+    routine = catalogue_of(system(address=method, cut=method, heal=method)).routine()
+    assert {"partition", "partition:flapping"} <= {*routine}
+    assert "partition:slow" not in routine
+
+
+def test_all_leaves_out_what_needs_more_nodes() -> None:
+    routine = catalogue_of(Store()).routine(node_names(1))
+    assert {"kill", "compact", "read-only"} <= {*routine}
+    assert "partition" not in routine
+
+
+def test_own_faults_are_planned_and_stored() -> None:
+    catalogue = catalogue_of(Store())
+    assert catalogue.kinds["compact"].summary == "The node rewrites its table"
+    kinds = ("compact", "read-only")
+    planned = plan(random.Random(0), kinds, THREE, Nanos(30 * SECOND), catalogue=catalogue)
+    assert {(step.fault, step.duration_ns > 0) for step in planned.steps[:-1]} == {
+        (Custom(AnyNode(), "compact"), False),
+        (Custom(Role("router"), "read-only"), True),
+    }
+    assert schedule.decode(schedule.encode(planned)) == planned
+    catalogue.check(planned)
+    with pytest.raises(MalformedSchedule, match="step 0: name: the system has no fault"):
+        STOCK.check(planned)
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        ('kind = "read-only"', Custom(Role("router"), "read-only")),
+        ('kind = "read_only"\ntarget = "leader"', Custom(Leader(), "read-only")),
+        ('kind = "kill"\ntarget = "role:shard"', Kill(Role("shard"))),
+        ('kind = "kill"\ntarget = "shard"', Kill(Role("shard"))),
+    ],
+)
+def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
+    read = toml_schedule.read(f"[[fault]]\nat = 1\n{lines}", THREE, catalogue_of(Store()))
+    assert read.steps[0].fault == expected
+
+
+@pytest.mark.parametrize(
+    ("lines", "said"),
+    [
+        ('kind = "compat"', "3: kind: .*compact, read-only"),
+        ('kind = "compact"\ntarget = "role:proxy"', "4: target: 'proxy' is not .*router, shard"),
+        (
+            'kind = "crash"\ntarget = "any"\nmoment = "send"',
+            "3: kind: crash: Store has no moment 'send'; choose one of any, before-write",
+        ),
+        ('kind = "crash"\ntarget = "any"\nfiles = "/tmp/*"', "5: files: .* is not a glob"),
+        ('kind = "compact"\nlevel = 3', "4: level: unknown field"),
+        (
+            'kind = "membership:remove"\ntarget = "any"',
+            "3: kind: membership:remove: Store needs add_node",
+        ),
+    ],
+)
+def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
+    with pytest.raises(MalformedSchedule, match=said):
+        toml_schedule.read(f"[[fault]]\nat = 1\n{lines}", THREE, catalogue_of(Store()))
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "said"),
+    [
+        ("power", "any", "has this name"),
+        ("all", "any", "has this name"),
+        ("setup", "any", "has this name"),
+        ("compact", "boss", "target: 'boss' is not one of leader"),
+    ],
+)
+def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: str) -> None:
+    members: dict[str, Any] = {name: fault(target=target)(lambda *_: None)}
+    with pytest.raises(BadInput, match=rf"test_abilities\.py:\d+.*{said}"):
+        catalogue_of(system(command=method, **members))
+
+
+def test_the_built_in_cluster_earns_every_stock_fault() -> None:
+    catalogue = catalogue_of(load_system(BUILT_IN))
+    assert catalogue.suffered().keys() == SIMULATED.suffered().keys() > {"gossip-cut", "pull-cut"}
+    assert list(catalogue.left_out(node_names(5))) == ["only on request"]
+    assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
+
+
+def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    tried: list[bool] = []
+
+    def obstacle() -> str:
+        tried.append(True)
+        return "the kernel refuses (ask for a newer one)"
+
+    monkeypatch.setattr(
+        supported, "_means", lambda *_: {Capability.CLOCK: Means("magic", obstacle)}
+    )
+    catalogue = catalogue_of(Store())
+    catalogue.forms("kill", THREE)
+    assert not tried
+    with pytest.raises(ImpossiblePlan, match=r"clock:skew: the kernel refuses \(ask"):
+        catalogue.forms("clock:skew", THREE)
+    written = '[[fault]]\nat = 1\nkind = "clock:bump"\ntarget = "any"\noffset = "1 s"'
+    with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
+        toml_schedule.read(written, THREE, catalogue)
+    assert len(tried) == 1
+    assert "clock:skew" in catalogue.left_out(THREE)["the kernel refuses (ask for a newer one)"]
+
+
+def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(supported, "SUPERVISOR", Means("magic", lambda: "no magic here"))
+    with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
+        faults(system(command=method), "disk")
+    assert catalogue_of(system(command=method)).missing("kill:all", THREE) == [
+        "power: no magic here"
+    ]
+
+
+def test_a_run_says_what_its_kinds_leave_out() -> None:
+    options = RunOptions(seed=1, system="etcd", faults=("all", "power"))
+    lines = left_out(options)
+    assert all(line.startswith("--faults all leaves out ") for line in lines)
+    assert any("damage: only on request" in line for line in lines)
+    assert not any("power" in line for line in lines)
+    assert left_out(RunOptions(seed=1, system="etcd", faults=("kill",))) == []
+
+
+def test_all_damages_only_a_system_that_tolerates_it() -> None:
+    frail, sturdy = (
+        system(command=method),
+        system(command=method, files=Files(tolerates_damage=True)),
+    )
+    five = {
+        "damage:flip-bit",
+        "damage:zero-block",
+        "damage:truncate",
+        "damage:restore",
+        "damage:wipe",
+    }
+    assert faults(frail, "damage") == five
+    assert five.isdisjoint(faults(frail, "disk"))
+    assert "damage" not in catalogue_of(frail).routine()
+    left_out = catalogue_of(frail).left_out(THREE)
+    assert left_out["only on request, or with Files(tolerates_damage=...)"] == ["damage"]
+    assert "damage" in catalogue_of(sturdy).routine()
+
+
+def test_damage_keeps_to_the_variants_that_a_system_tolerates() -> None:
+    made = system(command=method, files=Files(tolerates_damage=("flip-bit", "wipe")))
+    assert faults(made, "damage") == {"damage:flip-bit", "damage:wipe"}
+
+
+def test_a_schedule_may_name_the_files_to_damage() -> None:
+    written = '[[fault]]\nat = 1\nkind = "damage:flip-bit"\ntarget = "any"\nfiles = "{}"'
+    read = toml_schedule.read(written.format("*.wal"), THREE, catalogue_of(Store()))
+    assert schedule.decode(schedule.encode(read)).steps[0].fault == FlipBit(
+        AnyNode(), files="*.wal"
+    )
+    with pytest.raises(MalformedSchedule, match="simulated nodes have no files"):
+        toml_schedule.read(written.format("*.wal"), THREE)
+    for glob in ("../n1/*", "/etc/*", ".", "a**"):
+        with pytest.raises(MalformedSchedule, match=r"5: files: .* is not a glob within"):
+            toml_schedule.read(written.format(glob), THREE, catalogue_of(Store()))

@@ -1,0 +1,14 @@
+"""Skip a test where the kernel does not allow hosts."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.system_under_test.hosts.isolation import ThreadsInChild, isolated
+
+
+def require_hosts() -> None:
+    try:
+        isolated(lambda _: None)
+    except (PermissionError, ThreadsInChild) as error:
+        pytest.skip(f"no namespaces can be made: {error}")

@@ -1,0 +1,282 @@
+"""Each node has a host of its own; clients suffer the faults of links, and Hearsay does not."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import socket
+import sys
+import tempfile
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import hearsay
+from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import NodeId
+from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
+from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.links.conditions import Cut
+from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
+from hearsay.runs.workers import spread
+from hearsay.system_under_test.hosts.host import HARNESS, on, run_in_host_loop
+from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.system_under_test.nodes import linux
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.user_code.threads import UserThread
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.processes import TIMEOUT_S, python
+
+N0 = NodeId("n0")
+NOBODY = 65534
+
+TELLER = """
+import socket
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.bind((socket.gethostname(), 53))
+while True:
+    _, asker = server.recvfrom(1)
+    server.sendto(f"{socket.gethostname()} {socket.gethostbyaddr(asker[0])[0]}".encode(), asker)
+"""
+
+
+def ask(host: str) -> str:
+    with socket.socket(type=socket.SOCK_DGRAM) as near:
+        near.settimeout(TIMEOUT_S)
+        near.sendto(b"?", (host, 53))
+        return near.recv(100).decode()
+
+
+class Asker:
+    def __init__(self, node: Node) -> None:
+        self.node = node
+
+    def call(self, call: Call) -> Outcome:
+        del call
+        return Ok((ask(self.node.host),))
+
+    def close(self) -> None: ...
+
+
+class Tellers(System):
+    """Nodes that speak only UDP, and answer with their own name and that of the asker."""
+
+    network = "hosts"
+    ports = {"names": 53}
+
+    def command(self, node: Node) -> list[str]:
+        del node
+        return [sys.executable, "-S", "-c", TELLER]
+
+    def connect(self, node: Node) -> Asker:
+        return Asker(node)
+
+    def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        return Settling(summary=", ".join(ask(node.name) for node in nodes))
+
+
+def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
+    return isolated(lambda _: run_in_host_loop(main()))
+
+
+def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_path: Path) -> None:
+    links = [Link(CLIENTS, N0), Link(N0, CLIENTS)]
+
+    async def main() -> None:
+        async with LiveSystem(Tellers(), 2, tmp_path, random.Random(1)) as system:
+            await system.nodes.kill(N0)
+            assert "n0: nothing listens on 10.77.0.10:53" in str(await system.unreachable())
+            await system.nodes.start(N0)
+            client = system.client(ProcessId(0), 0)
+            assert await client.call(Read("k")) == Ok(("n0 clients",))
+            await system.parts.links.impose(links, Cut())
+            assert await system.settle(0) == Settling(summary="n0 hearsay, n1 hearsay")
+            assert not (await system.parts.links.lift(links, Cut())).effect
+            await system.parts.links.impose(links, Cut())
+            with socket.socket(type=socket.SOCK_DGRAM) as near:
+                near.sendto(b"?", (N0, 53))
+            assert (await system.parts.links.lift(links, Cut())).effect
+            await client.close()
+
+    before = Path("/etc/hosts").read_bytes(), socket.gethostname(), socket.if_nameindex()
+    inside(main)
+    assert (Path("/etc/hosts").read_bytes(), socket.gethostname(), socket.if_nameindex()) == before
+
+
+def where() -> str:
+    return socket.gethostname()
+
+
+async def where_later() -> str:
+    await asyncio.to_thread(int)  # Other tasks run meanwhile.
+    return where()
+
+
+async def where_in_task() -> str:
+    return await asyncio.create_task(where_later())
+
+
+async def where_in_thread() -> str:
+    return await asyncio.to_thread(where)
+
+
+@pytest.mark.parametrize("never_blocks", [False, True])
+def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks: bool) -> None:
+    async def main() -> object:
+        system, hosts = Tellers(), Hosts([], (), random.Random(1))
+        system.clients = Clients(never_blocks=never_blocks)
+        guarded = GuardedSystem(system, hosts.host(HARNESS), hosts.host(CLIENTS))
+        guarded.open()
+        return {
+            tuple(
+                await asyncio.gather(guarded.run(it), guarded.run_client(it, thread=UserThread()))
+            )
+            for it in (where, where_later, where_in_task, where_in_thread) * 2
+        }
+
+    assert inside(main) == {(HARNESS, CLIENTS)}
+
+
+def broadcast(_: object = None) -> object:
+    async def main() -> object:
+        hosts = Hosts(["n0", "n1"], ("a", "b"), random.Random(1))
+        with on(hosts.host("n0")), socket.socket(type=socket.SOCK_DGRAM) as listener:
+            listener.setblocking(False)
+            listener.bind(("", hosts.listener("n0", "b")[1]))
+            with on(hosts.host("n1")), socket.socket(type=socket.SOCK_DGRAM) as caller:
+                caller.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+                caller.sendto(b"hello", ("255.255.255.255", 7001))
+            async with asyncio.timeout(TIMEOUT_S):
+                return await asyncio.get_running_loop().sock_recv(listener, 10), os.getuid()
+
+    return inside(main)
+
+
+def test_networks_side_by_side_have_the_same_addresses() -> None:
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(broadcast, range(2))) == [(b"hello", os.getuid())] * 2
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="all other tests are unprivileged already")
+def test_unprivileged_user_gets_hosts_and_stays_that_user() -> None:
+    def as_nobody(_: int) -> object:
+        tempfile.tempdir = "/tmp"  # noqa: S108  Root's own may be closed to others.
+        os.setgid(NOBODY)
+        os.setuid(NOBODY)
+        return why_no_hosts.__wrapped__() or broadcast()
+
+    ((_, answer),) = spread(as_nobody, [0], jobs=2)
+    if isinstance(answer, str) and "Operation not permitted" in answer:
+        pytest.skip(answer)
+    assert answer == (b"hello", NOBODY)
+
+
+@pytest.fixture
+def denied(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    def refuse(_: int) -> None:
+        raise PermissionError(1, "Operation not permitted")
+
+    monkeypatch.setattr(linux, "unshare", refuse)
+    why_no_hosts.cache_clear()
+    yield
+    why_no_hosts.cache_clear()
+
+
+@pytest.mark.usefixtures("denied")
+@pytest.mark.parametrize("faults", ["none", "partition"])
+def test_machine_that_denies_namespaces_is_refused_before_the_run(
+    faults: str, tmp_path: Path
+) -> None:
+    with pytest.raises((BadInput, EnvironmentFailure), match=r"not permitted.*--network proxies"):
+        hearsay.run(Tellers(), faults=faults, store=tmp_path)
+    assert not list(tmp_path.iterdir())
+
+
+class Elsewhere(Controlled):
+    def address(self, node: Node) -> str:
+        return f"{node.name}:1"
+
+    def connect(self, node: Node) -> Asker:
+        return Asker(node)
+
+
+class Misnumbered(Tellers):
+    ports = {"names": 0}
+
+
+@pytest.mark.parametrize(
+    ("system", "options", "problem"),
+    [
+        (Elsewhere, {"network": "hosts"}, "run outside Hearsay"),
+        (None, {"network": "hosts"}, "gossip-raft runs only with --network proxies"),
+        (Tellers, {"network": "host"}, "--network: .*hosts"),
+        (Tellers, {"faults": "calls:drop-reply"}, "sees no calls; use --network proxies"),
+        (Misnumbered, {}, "ports go from 1 to 65535"),
+    ],
+)
+def test_what_cannot_work_on_hosts_is_refused(
+    system: type[System] | None, options: dict[str, Any], problem: str, tmp_path: Path
+) -> None:
+    with pytest.raises(BadInput, match=problem):
+        hearsay.run(system, store=tmp_path, **options)
+
+
+SCRIPT = """
+import asyncio, sys
+from dataclasses import dataclass
+import hearsay
+from tests.system_under_test.hosts.test_hosts import Tellers
+
+@dataclass(frozen=True)
+class Greet(hearsay.Call): ...
+
+def all_came_from_clients(history):
+    for op in history:
+        if op.outcome not in [hearsay.Ok((f"n{n} clients",)) for n in range(2)]:
+            yield hearsay.Anomaly("stranger", str(op))
+
+class Greetings(hearsay.Workload):
+    name, checkers = "greetings", (all_came_from_clients,)
+
+    def calls(self, rng):
+        while True:
+            yield Greet()
+
+class Mine(Tellers):
+    network = "proxies"
+
+async def as_in_a_notebook():
+    options = {"nodes": 2, "faults": "none", "time": 1, "timeout": "60s", "store": sys.argv[1]}
+    run = hearsay.run(Mine(), workload=Greetings(), network="hosts", **options)
+    assert run, run
+
+if __name__ == "__main__":
+    asyncio.run(as_in_a_notebook())
+"""
+
+
+@pytest.mark.deep
+def test_script_runs_its_own_system_and_workload_on_hosts(tmp_path: Path) -> None:
+    (script := tmp_path / "script.py").write_text(SCRIPT)
+    python(script, tmp_path / "runs")
+    (record,) = tmp_path.glob("runs/greetings/2*/run.json")
+    assert "--network hosts" in record.read_text()
+
+
+@pytest.mark.deep
+def test_command_shows_the_mistake_of_a_system_on_hosts(tmp_path: Path) -> None:
+    done = hearsay_here("run", "--system", f"{__name__}:Commandless", "--store", tmp_path)
+    assert done.returncode == ExitCode.BAD_INPUT
+    assert "command(): LookupError: no port is named 'peer'" in " ".join(done.stderr.split())
+
+
+class Commandless(Tellers):
+    def command(self, node: Node) -> list[str]:
+        return [str(node.port("peer"))]

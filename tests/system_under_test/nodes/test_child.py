@@ -1,0 +1,21 @@
+"""What a child process leaves behind when it ends."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hearsay.system_under_test.nodes.child import ChildProcess
+from hearsay.system_under_test.nodes.errors import ProcessFailed
+
+
+async def test_a_long_stack_trace_does_not_push_out_the_fatal_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program = r"raise SystemExit('older\npanic: no entry\n' + 'main.get()\n\t/log.go:7\n' * 20)"
+    (tmp_path / "program.py").write_text(program)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    child = ChildProcess("n0", "program", (), tmp_path / "log", print)
+    with pytest.raises(ProcessFailed, match=r"exit code 1\n  panic: no entry\n"):
+        await child.start()

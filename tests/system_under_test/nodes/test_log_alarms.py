@@ -1,0 +1,36 @@
+"""A log line that matches ``Logs.alarms`` is reported once, when the line is complete."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay.system_under_test.nodes.logs import Alarm, LogFollower, LogWatch
+
+
+def test_each_line_is_reported_once_for_each_node(tmp_path: Path) -> None:
+    logs = {"n0": tmp_path / "n0.log", "n1": tmp_path / "n1.log"}
+    watch = LogWatch(LogFollower(logs), ("panic:", "corrupt(ed|ion)"))
+    assert list(watch.look()) == [], "there is no log yet"
+    logs["n0"].write_text("started\nall is well\npan")
+    assert list(watch.look()) == []
+    with logs["n0"].open("a") as log:
+        log.write("ic: 7 is out of range\npanic: 81 is out of range\npanic: other\n")
+    logs["n1"].write_text("found corruption at 12\npanic: too\n")
+    assert list(watch.look()) == [
+        Alarm(node="n0", line="panic: 7 is out of range", pattern="panic:"),
+        Alarm(node="n0", line="panic: other", pattern="panic:"),
+        Alarm(node="n1", line="found corruption at 12", pattern="corrupt(ed|ion)"),
+        Alarm(node="n1", line="panic: too", pattern="panic:"),
+    ]
+    assert list(watch.look()) == []
+
+
+def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
+    logs = {"n0": tmp_path / "n0.log"}
+    watch = LogWatch(LogFollower(logs), ("panic:",))
+    logs["n0"].write_text("panic: my files are damaged\n")
+    watch.skip("n0")
+    assert list(watch.look()) == []
+    with logs["n0"].open("a") as log:
+        log.write("panic: out of range\n")
+    assert [alarm.line for alarm in watch.look()] == ["panic: out of range"]

@@ -1,0 +1,66 @@
+"""The harness finds out which node opened a connection, from the process that holds the socket."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from hearsay.nemesis.links.proxy.openers import Openers
+
+pytestmark = pytest.mark.live
+
+DIALS = """
+import os, socket, sys
+if os.fork() == 0:
+    os.setsid()
+    connection = socket.socket(socket.AF_INET6)
+    connection.connect(("::ffff:127.0.0.1", int(sys.argv[1])))
+    sys.stdin.read()
+else:
+    os.wait()
+"""
+
+
+def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        command = [sys.executable, "-c", DIALS, str(port)]
+        with (
+            subprocess.Popen(command, stdin=subprocess.PIPE) as node,
+            subprocess.Popen(command, stdin=subprocess.PIPE) as other,
+        ):
+            openers = Openers(lambda: {"n0": node.pid, "n1": other.pid})
+            accepted = [server.accept()[0] for _ in range(2)]
+            assert sorted(map(str, map(openers, accepted))) == ["n0", "n1"]
+            with socket.create_connection(("127.0.0.1", port)) as ours:
+                accepted.append(server.accept()[0])
+                assert openers(accepted[-1]) is None
+                del ours
+            assert openers(accepted[-1]) is None, "it is closed"
+            for process in (node, other):
+                assert process.stdin is not None
+                process.stdin.close()
+        for each in accepted:
+            each.close()
+
+
+def test_one_look_at_a_node_serves_a_burst_of_connections(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        dial = f"socket.create_connection({server.getsockname()})"
+        command = [
+            sys.executable,
+            "-c",
+            f"import socket, sys; _ = {dial}, {dial}; sys.stdin.read()",
+        ]
+        with (
+            subprocess.Popen(command, stdin=subprocess.PIPE) as node,
+            server.accept()[0] as first,
+            server.accept()[0] as second,
+        ):
+            openers = Openers(lambda: {"n0": node.pid})
+            assert openers(first) == "n0"
+            monkeypatch.setattr(f"{Openers.__module__}.sockets_of", lambda _: set())
+            assert openers(second) == "n0"

@@ -1,0 +1,53 @@
+"""A run polls its nodes in every life, and is judged by the stored polls."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import hearsay
+from hearsay import LogEntry, Node, Replicated, Status
+from hearsay.histories.cluster.poll import StatusPoll
+from hearsay.histories.journal import read_polls
+from tests.system_under_test.sets_on_disk import SetsOnDisk
+
+pytestmark = [pytest.mark.live, pytest.mark.deep]
+
+
+class Forked(SetsOnDisk, Replicated):
+    """Each start begins a term, and changes the first entry of the log."""
+
+    def status(self, node: Node) -> Status:
+        return Status(term=node.starts, role="Primary")
+
+    def log(self, node: Node) -> list[LogEntry]:
+        return [LogEntry(1, 1, node.starts)]
+
+
+class Taciturn(SetsOnDisk, Replicated):
+    def status(self, node: Node) -> Status:
+        del node
+        return Status()
+
+    def log(self, node: Node) -> None:
+        del node
+
+
+def test_polls_of_each_life_are_judged_again_from_the_files(tmp_path: Path) -> None:
+    kill = tmp_path / "faults.toml"
+    when = '{event = "file", glob = "*.log"}'
+    kill.write_text(f'[[fault]]\nkind = "kill"\ntarget = "there"\nwhen = {when}\n')
+    done = hearsay.run(Forked, workload="set", nodes=1, time=2, schedule=kill, store=tmp_path)
+    assert done.directory is not None
+    polls = [poll for poll in read_polls(done.directory.polls) if isinstance(poll, StatusPoll)]
+    assert {(poll.life, poll.status.term) for poll in polls} == {(1, 1), (2, 2)}
+    assert "different entries of term 1" in done.sentence
+    assert hearsay.check(done.directory.path).sentence == done.sentence
+
+
+def test_run_warns_of_methods_that_say_nothing_or_too_little(tmp_path: Path) -> None:
+    done = hearsay.run(Taciturn, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
+    assert "raft" not in done.verdicts
+    assert any("log() never answered" in line for line in done.warnings)
+    assert any("too little to check" in line for line in done.warnings)

@@ -1,0 +1,97 @@
+"""A system's own defaults, many nodes and other tools' names all survive in the repeat command."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Any
+
+import pytest
+from typer.main import get_command
+
+from hearsay.base.errors import BadInput
+from hearsay.cli.main import app
+from hearsay.driver.planning import left_out, live_options, plan_faults
+from hearsay.driver.system_file import command_for, with_defaults
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.resolve import read_options
+
+
+def options_of(**typed: Any) -> RunOptions:
+    given = read_options(with_defaults({"system": "maelstrom", "seed": 1, **typed}))
+    return live_options(given.pop("seed"), given)
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_system_states_its_default_faults_and_time_out(nodes: int) -> None:
+    options = options_of(nodes=nodes)
+    assert (options.faults, options.operation_timeout_ms) == ((), 5000)
+    other = options_of(system="etcd", nodes=nodes)
+    assert "kill" in other.faults
+    assert other.operation_timeout_ms == 1000
+
+
+def test_only_a_single_maelstrom_node_may_be_partitioned_in_vain() -> None:
+    options = options_of(nodes=1, faults="partition")
+    assert len(plan_faults(options).steps) == 1  # The final healing.
+    assert "does nothing" in left_out(options)[0]
+    assert len(plan_faults(options_of(nodes=2, faults="partition")).steps) > 1
+    with pytest.raises(BadInput, match="needs at least 2 nodes"):
+        options_of(system="etcd", nodes=1, faults="partition")
+
+
+@pytest.mark.parametrize(
+    ("typed", "clients"),
+    [
+        ({}, 10),
+        ({"nodes": 25}, 25),
+        ({"nodes": 25, "concurrency": "4"}, 4),
+        ({"nodes": 50, "concurrency": "2n"}, 100),
+        ({"concurrency": "2n"}, 6),
+    ],
+)
+def test_the_clients_follow_the_nodes(typed: dict[str, Any], clients: int) -> None:
+    assert options_of(**typed).concurrency == clients
+
+
+@pytest.mark.parametrize(
+    ("typed", "problem"),
+    [
+        ({"concurrency": "n2"}, "--concurrency: 'n2' is neither"),
+        ({"concurrency": "0n"}, "--concurrency: 0 is too small"),
+        ({"nodes": 51}, "--nodes: 51 is not between 1 and 50"),
+        ({"system": None, "nodes": 10}, "--nodes: 10 is too many for .*, which has at most 9"),
+        ({"options": {"availability": 99}}, "availability: '99' is neither total nor a number"),
+    ],
+)
+def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -> None:
+    with pytest.raises(BadInput, match=problem):
+        options_of(**typed)
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        {"faults": "partition,kill,pause", "timeout": "1s"},
+        {"nodes": 25, "concurrency": 10},
+        {"workload": "pn-counter", "options": {"decrements-percent": 10}},
+        {"workload": "g-set"},
+    ],
+)
+def test_the_repeat_command_makes_the_same_run(typed: dict[str, Any]) -> None:
+    options = options_of(**typed)
+    words = shlex.split(command_for(options))
+    parsed = get_command(app).commands["run"].make_context("run", words[2:]).params  # type: ignore[attr-defined]
+    again = {one.identifier: parsed[one.identifier] for one in OPTIONS.values()}
+    assert options_of(**again) == options
+    assert typed.get("workload", "lin-kv") in words
+    assert words.count("--option") == len(typed.get("options", ()))
+
+
+@pytest.mark.parametrize(("options", "outlasts"), [({"availability": "total"}, True), ({}, False)])
+def test_faults_outlast_the_time_out_if_availability_is_required(
+    options: dict[str, str], outlasts: bool
+) -> None:
+    run = options_of(faults="partition", time=20, options=options)
+    lengths = [step.duration_ns / 1e6 for step in plan_faults(run).steps[:-1]]
+    assert len(lengths) >= 2
+    assert {length > run.operation_timeout_ms for length in lengths} == {outlasts}

@@ -1,0 +1,67 @@
+"""A client that chooses among the nodes by itself, and a system that says how it settles."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from hearsay import Call, Clients, Failed, Node, Ok, Outcome, Settling, Wait, Write
+from hearsay.histories.op import ProcessId
+from hearsay.live.system import LiveSystem
+from hearsay.nemesis.effects import CLIENTS
+from hearsay.workloads.client_options import Contact
+from tests.hearsay.live.test_own_trouble import Idle
+
+pytestmark = pytest.mark.live
+
+
+class Redirected(Idle):
+    """A system whose clients end up at n1."""
+
+    def __init__(self, *, smart: bool) -> None:
+        self.clients = Clients(smart=smart)
+        self.connected: list[Node] = []
+        self.asked = ""
+
+    def connect(self, node: Node) -> Redirected:
+        self.connected.append(node)
+        return self
+
+    def call(self, call: Call) -> Outcome:
+        del call
+        self.asked = "n1"
+        return Ok()
+
+
+@pytest.mark.parametrize("smart", [True, False])
+async def test_only_a_smart_client_is_called_while_its_node_is_down(
+    tmp_path: Path, smart: bool
+) -> None:
+    system = Redirected(smart=smart)
+    async with LiveSystem(system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING) as nodes:
+        await nodes.nodes.kill(nodes.names[0])
+        client = nodes.client(ProcessId(7), 0)
+        first, second = [await client.call(Write("k", value)) for value in (1, 2)]
+        assert (isinstance(first, Failed), second, client.asked) == (not smart, Ok(), "n1")
+        (node,) = system.connected
+        contact, other = ("n0", "n1") if smart else ("n1", "n0")
+        assert (node.name, node.process) == (contact, 7)
+        host, port = nodes._network.address(CLIENTS, other, "client")
+        assert node.peers == {other: f"{host}:{port}"}
+        await client.close()
+
+
+class Stuck(Idle):
+    def unsettled(self, nodes: Sequence[Node]) -> Settling:
+        name = nodes[0].name
+        return Settling(reason=f"{name} lags", waits=(Wait(name, (), "it waits for its disk"),))
+
+
+async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
+    async with LiveSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
+        assert await nodes.unreachable() is None
+        waits = (Wait("n0", (), "it waits for its disk"),)
+        assert await nodes.settle(0) == Settling(reason="n0 lags", waits=waits)
