@@ -43,7 +43,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 CLUSTER: Final = "compaction"
 KEYS: Final = 500

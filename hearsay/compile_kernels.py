@@ -24,7 +24,7 @@ from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId
-from hearsay.system_under_test.nodes.own import PARENT_HELP, die_with_parent
+from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent
 
 CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}

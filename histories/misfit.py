@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec import inspect
 
-from hearsay.histories.spelling import choose_from, not_one_of
+from hearsay.base.spelling import choose_from, not_one_of
 
 Field: TypeAlias = tuple[str | int, ...]
 """The path of a field in a document: ``("matrix", 0, "nodes")``."""

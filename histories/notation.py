@@ -25,6 +25,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias, assert_never
 
 from hearsay.base.names import SECOND, Nanos
+from hearsay.base.spelling import choose_from
 from hearsay.histories.call import (
     UNTOLD,
     Acquire,
@@ -63,7 +64,6 @@ from hearsay.histories.call import (
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
-from hearsay.histories.spelling import choose_from
 from hearsay.histories.values import are_ints, same
 
 Clock: TypeAlias = Callable[[Nanos], str]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.base.names import MS, SECOND, NodeId
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import CrashAt, Custom, Fault, HealAll, SkewClock, kind_of

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.base.names import NodeId
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.schedule import Schedule, Timed

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias, get_args
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.old_names import OLD_FAULTS
-from hearsay.histories.spelling import did_you_mean, not_one_of
+from hearsay.base.spelling import did_you_mean, not_one_of
 from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import (
     Bridge,

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from hearsay.base.errors import WrongField
 from hearsay.base.names import NodeId
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.errors import NobodyToHit, UnknownNode
 
 

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from hearsay.base.durations import nanoseconds_in
 from hearsay.base.errors import WrongField
 from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.spelling import choose_from
 from hearsay.histories.misfit import Field, misfit_of
-from hearsay.histories.spelling import choose_from
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Custom, Fault, HealAll, kind_of

@@ -14,7 +14,7 @@ from typing import Any, Final
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.base.old_names import OLD_MEMBERS
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 from hearsay.system_under_test.fault import fault_methods
 from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
 from hearsay.system_under_test.settings import (

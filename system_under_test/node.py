@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeVar
 
-from hearsay.system_under_test.nodes.owner import as_user
-from hearsay.system_under_test.nodes.ports import LOOPBACK
+from hearsay.system_under_test.processes.owner import as_user
+from hearsay.system_under_test.processes.ports import LOOPBACK
 
 Value = TypeVar("Value")
 

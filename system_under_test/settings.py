@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from hearsay.base.globs import is_glob
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 
 Refusal: TypeAlias = type[Exception] | str | int
 """An exception class or an error code that means that a call certainly took no effect."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 
 
 class WorkloadError(Exception):

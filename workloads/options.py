@@ -20,7 +20,7 @@ from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, cast, get_
 import msgspec
 
 from hearsay.base.durations import nanoseconds_in
-from hearsay.histories.spelling import choose_from, did_you_mean, not_one_of
+from hearsay.base.spelling import choose_from, did_you_mean, not_one_of
 from hearsay.workloads.errors import BadOption
 
 Setting: TypeAlias = int | str

@@ -1,8 +1,8 @@
 """Compile kernels with numba, but only when that pays, and share the machine code safely.
 
 Compiling a kernel takes up to ten seconds, far longer than most checks. So a kernel that is not in
-the cache (see ``hearsay.base.kernel_cache``) is interpreted, as the Python function that it is, until it
-has done enough work to deserve the compiler. The results are the same either way.
+the cache (see ``hearsay.base.kernel_cache``) is interpreted, as the Python function that it is,
+until it has done enough work to deserve the compiler. The results are the same either way.
 
 Numba has no public means for this, so pyproject.toml admits only one of its minor versions. If the
 private ones are missing all the same, every kernel is compiled at its first call.

@@ -17,7 +17,7 @@ from hearsay.base.errors import EnvironmentFailure
 from hearsay.campaign.jobs import Item, Watch, WorkerSettings
 from hearsay.campaign.records import Record
 from hearsay.campaign.work import failure_record, perform, require_store
-from hearsay.system_under_test.nodes.own import die_with_parent
+from hearsay.system_under_test.processes.own import die_with_parent
 
 
 def perform_apart(place: WorkerSettings, item: Item) -> Record:

@@ -9,8 +9,8 @@ from typer.core import TyperCommand, TyperGroup
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.old_names import OLD_COMMANDS
+from hearsay.base.spelling import did_you_mean
 from hearsay.cli.help import help_of, usage_of
-from hearsay.histories.spelling import did_you_mean
 from hearsay.runs.limits import check_number
 
 

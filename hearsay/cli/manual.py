@@ -12,9 +12,9 @@ from typing import Final
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.spelling import did_you_mean
 from hearsay.cli.markdown import Page
 from hearsay.cli.terminal import Terminal, print_columns, print_text
-from hearsay.histories.spelling import did_you_mean
 
 _PACKAGE: Final = Path(__file__).parents[1]
 _FILES: Final = ("docs/store/*.py", "docs/findings/*.py", "examples/**/*", "campaigns/*.toml")

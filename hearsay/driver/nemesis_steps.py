@@ -17,7 +17,7 @@ from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.nodes.errors import LiveError, OutOfControl
+from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 

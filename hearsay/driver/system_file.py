@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.loading import load, names_code
 from hearsay.base.operating_system import require_linux
-from hearsay.histories.spelling import choose_from, not_one_of
+from hearsay.base.spelling import choose_from, not_one_of
 from hearsay.judging.asked import with_promise
 from hearsay.judging.inspector import inspector_class
 from hearsay.nemesis.catalogue import Catalogue

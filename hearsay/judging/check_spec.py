@@ -11,6 +11,7 @@ import msgspec
 
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load, names_code
+from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
 from hearsay.checker.figures import FigureLimit
@@ -36,7 +37,6 @@ from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.absent import NilIsAbsent
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
-from hearsay.histories.spelling import not_one_of
 from hearsay.histories.values import freeze
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.peers import PeerTest, meant_by

@@ -19,6 +19,7 @@ from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import replace_file
 from hearsay.base.kernel_cache import use_kernel_cache
 from hearsay.base.loading import name_of, naming
+from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
@@ -42,7 +43,6 @@ from hearsay.histories.formats.times import UNTIMED, unit_note
 from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
-from hearsay.histories.spelling import not_one_of
 from hearsay.histories.time_units import UNITS
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.check_spec import (

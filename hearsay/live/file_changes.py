@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.system_under_test.nodes.linux import call_libc
+from hearsay.system_under_test.processes.linux import call_libc
 
 _MODIFY, _MOVED_FROM, _MOVED_TO, _CREATE, _DELETE = 0x2, 0x40, 0x80, 0x100, 0x200
 _ONLY_DIRECTORY, _DONT_FOLLOW, _IS_DIRECTORY = 0x100_0000, 0x200_0000, 0x4000_0000

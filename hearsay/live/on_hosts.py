@@ -14,7 +14,7 @@ from hearsay.histories.journal import decode_event, encode_event
 from hearsay.live.executor import Watcher
 from hearsay.live.run_loop import run_in_loop
 from hearsay.system_under_test.hosts.isolation import Tell, isolated
-from hearsay.system_under_test.nodes import linux
+from hearsay.system_under_test.processes import linux
 
 Answer = TypeVar("Answer")
 

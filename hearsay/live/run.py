@@ -35,7 +35,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.seal import seal
 from hearsay.runs.store import RunDirectory
-from hearsay.system_under_test.nodes.errors import LiveError, SideEffect
+from hearsay.system_under_test.processes.errors import LiveError, SideEffect
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.base import Workload

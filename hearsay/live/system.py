@@ -34,10 +34,10 @@ from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
 from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
 from hearsay.system_under_test.node import OUTPUT
-from hearsay.system_under_test.nodes.errors import ProcessFailed, SideEffect
 from hearsay.system_under_test.nodes.logs import LogFollower, LogWatch
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Polling
+from hearsay.system_under_test.processes.errors import ProcessFailed, SideEffect
 from hearsay.system_under_test.system import Settling, System, knows_leader, overrides
 from hearsay.system_under_test.user_code.client import Connections, OperationClient, RoutedClient
 from hearsay.system_under_test.user_code.client_processes import ClientProcesses
@@ -111,12 +111,12 @@ class LiveSystem:
         elif system.network == "hosts":
             network = Hosts(self.names, system.ports, rng)
         else:
-            network = Proxies(system, self.names, rng, lambda: self.nodes.processes())
+            network = Proxies(system, self.names, rng, self._processes)
         self._network = network
         self._views = NodeViews(network, system, self.names, directory, workload)
         self.guarded: Final = GuardedSystem(system, network.host(HARNESS), network.host(CLIENTS))
         self.polling: Final = Polling(self.guarded, clock.now)
-        self.nodes: Nodes = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
+        self.nodes: Final = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
         self.logs: Final = LogFollower({name: directory / name / OUTPUT for name in self.names})
         self.events: Final = EventWatch(directory, self.logs, self.nodes.leader, self.nodes.runs)
         self.nodes.on_start = self.events.started
@@ -134,6 +134,9 @@ class LiveSystem:
         self._was_rescued = False
         self._watching: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
+
+    def _processes(self) -> dict[str, int]:
+        return self.nodes.processes()  # The proxies are made before the nodes.
 
     def _attach(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system

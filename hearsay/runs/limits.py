@@ -14,8 +14,8 @@ from typing import Final
 
 from hearsay.base.durations import parse_duration, whole_duration
 from hearsay.base.errors import BadInput
+from hearsay.base.spelling import did_you_mean
 from hearsay.histories.quantities import by_number
-from hearsay.histories.spelling import did_you_mean
 
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000

@@ -14,9 +14,9 @@ from msgspec import UNSET
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import names_code
 from hearsay.base.old_names import OLD_COMMANDS
+from hearsay.base.spelling import not_one_of
 from hearsay.checker.figures import MSGS_PER_OP
 from hearsay.histories.cluster.event import Opened
-from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
 from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions

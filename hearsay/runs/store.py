@@ -27,10 +27,10 @@ import msgspec
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json, replace_file
+from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.messages import MESSAGES_FILE
 from hearsay.histories.quantities import by_number
-from hearsay.histories.spelling import did_you_mean
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule

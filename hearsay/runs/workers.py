@@ -13,7 +13,7 @@ from typing import Any, Generic, Self, TypeVar
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.garbage_collection import collect_seldom
 from hearsay.base.wall_clock import deadline_after
-from hearsay.system_under_test.nodes.own import die_with_parent
+from hearsay.system_under_test.processes.own import die_with_parent
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")

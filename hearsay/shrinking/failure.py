@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import MS, Nanos
+from hearsay.base.spelling import not_one_of
 from hearsay.checker.signatures import by_signature, signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import MAIN_PHASE, Event, FaultBegan, Invoked, Note
 from hearsay.histories.op import FOREVER
-from hearsay.histories.spelling import not_one_of
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import read_verdicts
 from hearsay.shrinking.candidate import Symptom

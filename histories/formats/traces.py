@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.base.spelling import choose_from
 from hearsay.histories.cluster.partial_trace import (
     KINDS,
     PartialEvent,
@@ -18,7 +19,6 @@ from hearsay.histories.cluster.partial_trace import (
 from hearsay.histories.cluster.poll import role_of
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal import decoded, numbered_lines
-from hearsay.histories.spelling import choose_from
 
 RESTART: Final = b'\n{"type":"booted"}\n'
 """What Hearsay adds to a trace before it restarts the node; it also ends a torn line."""

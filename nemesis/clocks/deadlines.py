@@ -28,7 +28,7 @@ from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.filter import Trap
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
-from hearsay.system_under_test.nodes.linux import call_libc, pidfd_getfd, pidfd_open
+from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
 LOOK_MIN_NS: Final = 1 * MS
 LOOK_MAX_NS: Final = 16 * MS

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import PPM
 from hearsay.nemesis.supervisor.executable import sections, segments, string_at
-from hearsay.system_under_test.nodes.linux import TRUE_TIME
+from hearsay.system_under_test.processes.linux import TRUE_TIME
 
 STUB: Final = bytes.fromhex(
     "f30f1efaeb2000000000000000000000f30f1efaeb3f00000000000000000000f30f1efaeb6383ff0c731bb8"

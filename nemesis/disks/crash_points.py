@@ -23,7 +23,7 @@ from hearsay.nemesis.effects import Evidence, Moment
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.nemesis.supervisor.filter import traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 
 LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""

@@ -25,10 +25,10 @@ from hearsay.nemesis.faults.disk import DiskConditionFault
 from hearsay.nemesis.machine import DiskCondition, FailingSync
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.child import ChildProcess, Death
-from hearsay.system_under_test.nodes.errors import ProcessFailed
 from hearsay.system_under_test.nodes.logs import LogFollower, LoggedLine, LogWatch
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Attachment, Launch, Nodes
+from hearsay.system_under_test.processes.child import ChildProcess, Death
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import overrides
 
 REFUSAL_MAX_S: Final = 10.0

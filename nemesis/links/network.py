@@ -21,7 +21,7 @@ from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
 from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.system_under_test.system import System
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
 from hearsay.base.mounts import mounts_of, translated
-from hearsay.system_under_test.nodes.call_numbers import native
-from hearsay.system_under_test.nodes.owner import read_as_owner
+from hearsay.system_under_test.processes.call_numbers import native
+from hearsay.system_under_test.processes.owner import read_as_owner
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
 """``sync_file_range`` is not among them: it promises nothing."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from hearsay.system_under_test.nodes.call_numbers import ARCHITECTURES, Architecture
+from hearsay.system_under_test.processes.call_numbers import ARCHITECTURES, Architecture
 
 _LOAD, _IF_EQUAL, _IF_ANY_BIT, _AND, _RETURN = 0x20, 0x15, 0x45, 0x54, 0x06
 _NUMBER_AT, _ARCHITECTURE_AT, _ARGUMENTS_AT = 0, 4, 16

@@ -11,8 +11,8 @@ from typing import Final
 
 from hearsay.nemesis.supervisor.call import SystemCall, quick_libc
 from hearsay.nemesis.supervisor.handler import Answer
-from hearsay.system_under_test.nodes.call_numbers import native
-from hearsay.system_under_test.nodes.errors import OutOfControl
+from hearsay.system_under_test.processes.call_numbers import native
+from hearsay.system_under_test.processes.errors import OutOfControl
 
 _RECEIVE, _SEND, _IS_VALID, _SET_FLAGS = 0xC0502100, 0xC0182101, 0x80082102, 0x40082104
 _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")

@@ -21,11 +21,11 @@ from hearsay.nemesis.supervisor.filter import Trap, compile_filter
 from hearsay.nemesis.supervisor.handler import Decision, Handler, Hold
 from hearsay.nemesis.supervisor.listener import FOREIGN, SeccompListener
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.call_numbers import native
-from hearsay.system_under_test.nodes.child import ChildProcess
-from hearsay.system_under_test.nodes.errors import OutOfControl
-from hearsay.system_under_test.nodes.hand_over import KILLABLE, SIGN_OFF
 from hearsay.system_under_test.nodes.nodes import Attachment, Launch
+from hearsay.system_under_test.processes.call_numbers import native
+from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.errors import OutOfControl
+from hearsay.system_under_test.processes.hand_over import KILLABLE, SIGN_OFF
 
 _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32

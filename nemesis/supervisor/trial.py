@@ -13,13 +13,13 @@ from typing import Final
 from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.filter import Trap
 from hearsay.nemesis.supervisor.supervisor import Supervisor
-from hearsay.system_under_test.nodes.call_numbers import ARCHITECTURES
+from hearsay.system_under_test.processes.call_numbers import ARCHITECTURES
 
 _TRIAL_MAX_S: Final = 30.0
 _PROGRAM: Final = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.nodes.hand_over import submit
+from hearsay.system_under_test.processes.hand_over import submit
 try:
     submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
     os.truncate("/", 0)

@@ -16,7 +16,7 @@ from contextvars import Context, ContextVar
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from hearsay.system_under_test.nodes.linux import NEW_NET, NEW_UTS, setns, unshare
+from hearsay.system_under_test.processes.linux import NEW_NET, NEW_UTS, setns, unshare
 
 Answer = TypeVar("Answer")
 

@@ -30,9 +30,9 @@ from pathlib import Path
 from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 
 from hearsay.base.errors import EnvironmentFailure, HearsayError
-from hearsay.system_under_test.nodes import linux
-from hearsay.system_under_test.nodes.child import describe
-from hearsay.system_under_test.nodes.own import die_with_parent
+from hearsay.system_under_test.processes import linux
+from hearsay.system_under_test.processes.child import describe
+from hearsay.system_under_test.processes.own import die_with_parent
 
 Answer = TypeVar("Answer")
 Tell: TypeAlias = Callable[[Any], None]

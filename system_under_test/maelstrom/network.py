@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, TypeAlias, assert_never, get_args
 
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 
 LatencyDistribution: TypeAlias = Literal["constant", "uniform", "exponential"]
 Topology: TypeAlias = Literal["grid", "line", "tree", "tree2", "tree3", "tree4", "total"]

@@ -25,12 +25,12 @@ import sys
 from pathlib import Path
 from typing import Final, NoReturn
 
-from hearsay.system_under_test.nodes import tree
-from hearsay.system_under_test.nodes.hand_over import sign_off, submit
-from hearsay.system_under_test.nodes.linux import call_libc, pidfd_open
-from hearsay.system_under_test.nodes.own import adopt_orphans, die_with_parent, say, say_ready
-from hearsay.system_under_test.nodes.owner import as_user
-from hearsay.system_under_test.nodes.ports import takes_datagrams
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.hand_over import sign_off, submit
+from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
+from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say, say_ready
+from hearsay.system_under_test.processes.owner import as_user
+from hearsay.system_under_test.processes.ports import takes_datagrams
 
 POLL_INTERVAL_MS: Final = 20
 POLLS_PER_UDP_POLL: Final = 10

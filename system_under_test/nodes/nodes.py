@@ -35,12 +35,12 @@ from hearsay.histories.formats.traces import RESTART
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on
 from hearsay.system_under_test.node import OUTPUT, Node
 from hearsay.system_under_test.nodes import launcher
-from hearsay.system_under_test.nodes.child import ChildProcess, Death
-from hearsay.system_under_test.nodes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.nodes.holds import Holds
-from hearsay.system_under_test.nodes.owner import seeing_files_as
 from hearsay.system_under_test.nodes.polling import Polling
-from hearsay.system_under_test.nodes.ports import OUT_OF_RESOURCES, takes_datagrams
+from hearsay.system_under_test.processes.child import ChildProcess, Death
+from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.owner import seeing_files_as
+from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES, takes_datagrams
 from hearsay.system_under_test.system import Command, overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
@@ -62,7 +62,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 DeathWatch: TypeAlias = Callable[[str, str, tuple[str, ...]], None]
-"""A callback for a node's death: its name, a text such as "was killed by SIGSEGV", its last lines."""
+"""A callback for a node's death: its name, its cause ("was killed by SIGSEGV"), its last lines."""
 
 
 class State(Enum):
@@ -167,7 +167,7 @@ class Nodes:
         host: Callable[[str], Host | None],
         neighbours: Callable[[Node], Sequence[Node]],
     ) -> None:
-        """``host`` is that of ``Network``; ``neighbours`` gives all nodes as one of them sees them."""
+        """``host`` finds a host by name; ``neighbours`` gives all nodes as one node sees them."""
         self.guarded: Final = guarded
         self.holds: Final = Holds()
         self.attachments: Sequence[Attachment] = ()
@@ -211,7 +211,7 @@ class Nodes:
             attachment.prepare(node)
 
     async def stop_starting(self) -> None:
-        """Cancel all starts, and leave the nodes that run elsewhere running, if that is possible."""
+        """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
         await asyncio.gather(*map(_cancel_start, self._members.values()), return_exceptions=True)
         if self._bootstrap is not None:
             await asyncio.gather(self._bootstrap, return_exceptions=True)
@@ -327,7 +327,7 @@ class Nodes:
     # --- stopping and pausing --------------------------------------------------
 
     async def kill(self, *nodes: NodeId) -> None:
-        """Kill ``nodes`` side by side; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""
+        """Kill ``nodes`` side by side; raise ``OutOfControl`` or ``UserCodeFailed`` if not."""
         await all_of(map(self._kill, nodes))
 
     async def _kill(self, node: NodeId) -> None:
@@ -502,7 +502,7 @@ class Nodes:
             raise self._failure(node, problem, lines) from failure
 
     async def launch(self, node: NodeId) -> None:
-        """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` otherwise."""
+        """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` if not."""
         member = self._members[node]
         seconds = max(self.guarded.system.start_timeout_s, self.patience_s)
         if not member.running:
@@ -626,8 +626,8 @@ def _hand_over(node: Node, user: str) -> None:
         raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
     except PermissionError as error:
         raise BadInput(
-            f"--store: the user {user!r}, who runs the nodes, cannot access {node.directory}; choose"
-            " a directory that every user can access, such as /tmp/runs"
+            f"--store: the user {user!r}, who runs the nodes, cannot access {node.directory};"
+            " choose a directory that every user can access, such as /tmp/runs"
         ) from error
 
 

@@ -26,8 +26,8 @@ from hearsay.histories.call import Call, Ok, Outcome
 from hearsay.system_under_test.hosts.host import run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import drop_connections, flush_output, portable
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.child import describe
-from hearsay.system_under_test.nodes.own import die_with_parent
+from hearsay.system_under_test.processes.child import describe
+from hearsay.system_under_test.processes.own import die_with_parent
 from hearsay.system_under_test.user_code.channel import Channel
 from hearsay.system_under_test.user_code.client import (
     Connections,

@@ -24,7 +24,7 @@ from hearsay.base.names import NodeId
 from hearsay.histories.call import Ok, Outcome
 from hearsay.system_under_test.hosts.host import Host, on
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import Client, Command, Settling, System, overrides
 from hearsay.system_under_test.user_code.first_calls import FirstCalls
 from hearsay.system_under_test.user_code.oddities import SentOddities
@@ -133,7 +133,7 @@ class GuardedSystem:
         """Return the IPv4 address and port at which ``node`` is already running.
 
         Raises:
-            UserCodeFailed: ``Controlled.address`` raised, took too long, or gave no valid "host:port".
+            UserCodeFailed: ``address`` raised, took too long, or gave no valid "host:port".
         """
         address = await self._must(self.method("address"), node, seconds=QUESTION_MAX_S)
         host, colon, port = str(address).rpartition(":")

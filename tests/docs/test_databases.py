@@ -23,7 +23,7 @@ def test_the_overview_leads_to_a_page_with_the_source_of_each_system(system: str
     (page,) = re.findall(
         rf"^\| \[.*?\]\((\w+\.md)\).*`{system}`.* \| .* \|$", overview, re.MULTILINE
     )
-    assert f"/bundled/{system}.py)" in (PAGES / page).read_text(encoding="utf-8")
+    assert f"/databases/{system}.py)" in (PAGES / page).read_text(encoding="utf-8")
 
 
 def test_the_page_of_etcd_quotes_its_recorded_run() -> None:

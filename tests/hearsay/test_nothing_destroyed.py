@@ -20,7 +20,7 @@ from hearsay.runs.pruning import prune
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
 from hearsay.system_under_test.hosts.isolation import isolated
-from hearsay.system_under_test.nodes import linux
+from hearsay.system_under_test.processes import linux
 from tests.checker.verdicts import valid
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored

@@ -41,6 +41,7 @@ EXEMPT = {
     ("checker/models/states.py", "hash"): "it defines __hash__, and no order depends on it",
     ("histories/values.py", "hash"): "it defines __hash__, and no order depends on it",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.monotonic_ns"): "it is the clock",
+    ("system_under_test/processes/linux.py", "time.monotonic_ns"): "it is the true clock",
     ("benchmarks/measure.py", "time.monotonic_ns"): "it measures",
     ("benchmarks/compaction.py", "time.perf_counter"): "it measures",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.time"): "numbers a rebuilt node",

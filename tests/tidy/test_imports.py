@@ -15,66 +15,64 @@ import pytest
 import hearsay
 from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, python_files, relative
 
-SHARED = "hearsay.system_under_test"
-RAFT = f"{SHARED}.gossip_raft"
+BASE, HISTORIES, CHECKER = "hearsay.base", "hearsay.histories", "hearsay.checker"
+WORKLOADS, SYSTEM, NEMESIS = "hearsay.workloads", "hearsay.system_under_test", "hearsay.nemesis"
+RAFT, DATABASES = f"{SYSTEM}.gossip_raft", f"{SYSTEM}.databases"
+PROCESSES, HOLDS = f"{SYSTEM}.processes", f"{SYSTEM}.nodes.holds"
 CORE, PORTS, HOST = f"{RAFT}.core", f"{RAFT}.ports", f"{RAFT}.host"
 RUNTIME, SIMULATION, MUTANTS = f"{RAFT}.runtime", f"{RAFT}.simulation", f"{RAFT}.mutants"
-PROCESSES, OWN_PAGES = f"{SHARED}.processes", f"{SHARED}.own_pages"
-HISTORIES, CHECKER, NEMESIS = "hearsay.histories", "hearsay.checker", "hearsay.nemesis"
-WORKLOADS, PROTOS = "hearsay.workloads", "hearsay.protos"
-BUNDLED, LAB, TABLE = (
-    "hearsay.system_under_test.databases",
-    "hearsay.lab",
-    "hearsay.runs.system_table",
-)
+PROTOS, LAB, TABLE = "hearsay.protos", "hearsay.lab", "hearsay.runs.system_table"
 PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators")}
 GRPC = {"grpc", "google.protobuf"}
-# The pure modules at the top of system_under_test/: the words in which faults are injected.
-FAULT_INTERFACES = {
-    f"{SHARED}.{path.stem}" for path in (ROOT / "system_under_test").glob("[!_]*.py")
-} - {OWN_PAGES}
+# What a node of the built-in cluster shares with the harness: the format of its trace.
+OF_A_NODE = {BASE, f"{HISTORIES}.cluster.trace"}
+# What faults impose on links, disks and clocks, as data.
+CONDITIONS = {
+    f"{NEMESIS}.{name}" for name in ("effects", "machine", "links.conditions", "links.evidence")
+}
 
 # The longest prefix applies. All may import themselves, msgspec and the pure standard library.
 MAY_IMPORT: dict[str, set[str]] = {
-    HISTORIES: {"numpy"},
-    f"{HISTORIES}.table": {HISTORIES, "pandas"},
-    f"{HISTORIES}.formats.syntax": {HISTORIES, "numpy", "hearsay.base.compiler"},
-    CHECKER: {HISTORIES, "numpy", "hearsay.base.compiler", "scipy"},
-    WORKLOADS: {HISTORIES, CHECKER},
-    NEMESIS: {HISTORIES, *FAULT_INTERFACES, "hpack", "hyperframe"},
+    BASE: {"numba", "numpy", "starlette"},
+    HISTORIES: {BASE, "numpy"},
+    f"{HISTORIES}.table": {BASE, HISTORIES, "pandas"},
+    CHECKER: {BASE, HISTORIES, "numpy", "scipy"},
+    WORKLOADS: {BASE, HISTORIES, CHECKER},
+    SYSTEM: {BASE, HISTORIES, CHECKER, WORKLOADS},
+    NEMESIS: {BASE, HISTORIES, CHECKER, WORKLOADS, SYSTEM, "hpack", "hyperframe"},
     PROTOS: {*GRPC, "grpc_tools"},
-    **{name: {*FAULT_INTERFACES, f"{HISTORIES}.quantities"} for name in FAULT_INTERFACES},
-    SHARED: set(),
-    OWN_PAGES: {"starlette"},
-    PROCESSES: {f"{HISTORIES}.cluster.log_lines"},
-    CORE: set(),
-    PORTS: {CORE},
-    HOST: {CORE, PORTS},
-    MUTANTS: {CORE, PORTS},
-    SIMULATION: {CORE, PORTS, HOST, *FAULT_INTERFACES},
-    RUNTIME: {CORE, PORTS, HOST, MUTANTS, PROCESSES, OWN_PAGES, PROTOS, *FAULT_INTERFACES, *GRPC}
-    | {"starlette", "uvicorn", f"{HISTORIES}.spelling"},
+    RAFT: set(),
+    CORE: OF_A_NODE,
+    PORTS: {*OF_A_NODE, CORE},
+    HOST: {*OF_A_NODE, CORE, PORTS},
+    MUTANTS: {*OF_A_NODE, CORE, PORTS},
+    SIMULATION: {*OF_A_NODE, CORE, PORTS, HOST, HOLDS, *CONDITIONS},
+    RUNTIME: {
+        *OF_A_NODE,
+        CORE,
+        PORTS,
+        HOST,
+        MUTANTS,
+        PROCESSES,
+        PROTOS,
+        *GRPC,
+        "starlette",
+        "uvicorn",
+    },
     "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "networkx", "starlette", "uvicorn"}
     | {"distributed", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
-    BUNDLED: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
+    DATABASES: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
     | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
-    "hearsay.base.kernel_cache": {"numba"},
-    "hearsay.base.compiler": {
-        "hearsay.base.kernel_cache",
-        "hearsay.base.wall_clock",
-        "numba",
-        "numpy",
-    },
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
-    f"{LAB}.cluster.calls": {NEMESIS, PROTOS, RUNTIME, "google.protobuf"},
+    f"{LAB}.cluster.calls": {SYSTEM, PROTOS, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
-    | {"rich", "typer"},
+    | {"rich", "typer", "tests"},
 }
 # Hypothesis strategies are public, but code that runs without Hypothesis must not import them.
-STRATEGIES = {f"{NEMESIS}.strategies": {NEMESIS, *FAULT_INTERFACES}}
-MAY_IMPORT |= {name: allowed | {"hypothesis"} for name, allowed in STRATEGIES.items()}
+STRATEGIES = f"{NEMESIS}.strategies"
+MAY_IMPORT[STRATEGIES] = {BASE, NEMESIS, "hypothesis"}
 
 PURE_STANDARD_LIBRARY = {
     *("__future__", "abc", "array", "bisect", "collections", "contextlib", "copy"),
@@ -84,15 +82,19 @@ PURE_STANDARD_LIBRARY = {
 }
 # These touch no sockets, files, clocks or processes, except for their parts in ``IMPURE``.
 PURE = (
-    *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, SHARED),
+    *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, RAFT),
     *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.driver.fault_times"),
-    "hearsay.base.seeds",
+    *(f"{BASE}.{name}" for name in ("seeds", "names", "errors", "exit_codes", "spelling")),
+    *(f"{BASE}.{name}" for name in ("durations", "globs", "old_names")),
 )
 IMPURE = (
-    *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages"),
-    *(RUNTIME, PROCESSES),
-    *(f"{NEMESIS}.layer", f"{NEMESIS}.proxy", f"{NEMESIS}.switch.control"),
+    *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages", RUNTIME),
+    *(f"{NEMESIS}.{name}" for name in ("disks", "clocks", "supervisor", "operator", "supported")),
+    *(f"{NEMESIS}.links.{name}" for name in ("links", "network", "layer", "proxy", "maelstrom")),
+    *(f"{NEMESIS}.links.switch.{name}" for name in ("control", "hosts")),
 )
+# Pure code may blame a user's code for a mistake, and have its kernels compiled.
+HARMLESS = (f"{BASE}.mistakes", f"{BASE}.compiler")
 # These otherwise pure modules may import modules by name, or read a file that the caller names.
 SHELL_LIBRARY = {f"{HISTORIES}.errors": {"pathlib"}, f"{WORKLOADS}.catalogue": {"importlib"}}
 
@@ -103,7 +105,7 @@ BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*
 
 # The rooms of hearsay/, from the bottom up: each may import those before it.
 ROOMS = (
-    *("runs", "judging", "systems", "driver", "live", "shrinking", "report", "export"),
+    *("base", "runs", "judging", "driver", "live", "shrinking", "report", "export"),
     *("library", "campaign", "web", "cli", "lab"),
 )
 
@@ -112,27 +114,28 @@ def _under(name: str, prefix: str) -> bool:
     return f"{name}.".startswith(f"{prefix}.")
 
 
+def _is_pure(name: str) -> bool:
+    return any(_under(name, p) for p in PURE) and not any(_under(name, p) for p in IMPURE)
+
+
 def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     rule = max((p for p in MAY_IMPORT if _under(module, p)), key=len)
     allowed = MAY_IMPORT[rule] | {rule, "msgspec"} | PURE_STANDARD_LIBRARY
-    if _under(module, SHARED):
-        # The format of traces is the one thing that nodes share with their checkers.
-        allowed |= {f"{SHARED}.names", f"{HISTORIES}.cluster.trace"}
-    else:
-        allowed |= {
-            "hearsay.base.mistakes"
-        }  # Whoever calls a user's code must be able to blame it.
-        allowed |= {"hearsay.base.durations", "hearsay.base.old_names"}
     allowed |= SHELL_LIBRARY.get(module, set())
-    if any(_under(module, p) for p in IMPURE) or not any(_under(module, p) for p in PURE):
+    if not _is_pure(module):
         allowed |= sys.stdlib_module_names
     for line, target in imports(found):
         if target.startswith("."):
             yield f"{line}: relative import of {target}"
-        elif module not in STRATEGIES and any(_under(target, name) for name in STRATEGIES):
+        elif module != STRATEGIES and _under(target, STRATEGIES):
             yield f"{line}: {target} needs Hypothesis, {module} must not"
         elif target == "hearsay" and allowed >= PUBLIC:
             continue
+        elif _is_pure(module) and _under(target, BASE) and not _is_pure(target):
+            if not any(_under(target, name) for name in HARMLESS):
+                yield f"{line}: {target} is impure, {module} must be pure"
+        elif any(_under(target, name) for name in (RAFT, DATABASES)) and rule in (SYSTEM, NEMESIS):
+            yield f"{line}: {rule} may not import {target}"
         elif not any(_under(target, a) for a in allowed):
             yield f"{line}: {rule} may not import {target}"
 
@@ -215,6 +218,8 @@ def test_the_rooms_of_a_package_import_one_another_in_one_direction() -> None:
     for path in python_files():
         module = module_name(path)
         for _, target in imports(nodes(path)):
+            if _under(module, SIMULATION) and _under(target, NEMESIS):
+                continue  # It is a layer of its own, above the nemesis: see ``MAY_IMPORT``.
             house = _common_package(module, target)
             one, other = (
                 name.removeprefix(f"{house}.").partition(".")[0] for name in (module, target)

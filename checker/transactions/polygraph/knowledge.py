@@ -2,7 +2,7 @@
 
 Transaction B *knows of* A if A's writes must be visible to B; see ``visibility``.
 
-There are two representations. ``Bits`` takes a bit for each pair of transactions. ``Clocks`` takes
+There are two representations. ``Bits`` takes a bit for each pair of transactions. ``VectorClocks`` takes
 a vector clock for each transaction, with one number per client, so it is small if few clients made
 many transactions. Both are matrices with a row per transaction, and are computed a few columns at a
 time to fit into memory.
@@ -33,7 +33,7 @@ Table = NDArray[Any]
 """A slice ``matrix[:, i:j]`` of the matrix that says which transactions must see whose writes.
 
 The whole matrix may not fit into memory. It has a row per transaction. Its columns are transactions
-in ``Bits`` (packed as one bit each), and clients in ``Clocks``.
+in ``Bits`` (packed as one bit each), and clients in ``VectorClocks``.
 """
 
 
@@ -147,7 +147,7 @@ class Bits:
         return bool(bits.any())
 
 
-class Clocks:
+class VectorClocks:
     """The causal order of transactions, as one vector clock for each transaction.
 
     ``chains`` groups the transactions into one sequence per client. Element c of transaction t's

@@ -27,8 +27,8 @@ from hearsay.checker.transactions.kernels import PROCESS, WR
 from hearsay.checker.transactions.polygraph.deduction import sorted_forward
 from hearsay.checker.transactions.polygraph.knowledge import (
     Bits,
-    Clocks,
     Pairs,
+    VectorClocks,
     chains_of,
     overwritten_at_once,
 )
@@ -92,7 +92,7 @@ def knows_no_better(
         # that passes this stricter check also passes the exact one.
         later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
         client = chains.previous[later], later
-        clocks = Clocks(accesses, chains, *_joined([read, client]), run)
+        clocks = VectorClocks(accesses, chains, *_joined([read, client]), run)
         answer = _judged(clocks, polygraph, [client], budget, run, converges=converges)
         if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
@@ -103,7 +103,7 @@ def knows_no_better(
 
 
 def _judged(
-    known: Bits | Clocks,
+    known: Bits | VectorClocks,
     polygraph: Polygraph,
     assumed: list[Pairs],
     budget: Budget,

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hearsay.base.errors import BadInput
+from hearsay.base.spelling import not_one_of
 from hearsay.cli.inspecting.systems import STARTER
-from hearsay.histories.spelling import not_one_of
 from hearsay.runs.system_table import SYSTEMS
 
 

@@ -10,6 +10,7 @@ from typing import Final, TextIO, TypeAlias
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import writing
+from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
@@ -22,7 +23,6 @@ from hearsay.export.table import write_csv, write_parquet
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count
-from hearsay.histories.spelling import not_one_of
 from hearsay.judging.analysis import analyze
 from hearsay.report.from_run import messages_of
 from hearsay.runs.target import history_file

@@ -14,6 +14,7 @@ from rich.text import Text
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.spelling import not_one_of
 from hearsay.cli.inspecting.around import (
     AROUND_FAILURE,
     Part,
@@ -34,7 +35,6 @@ from hearsay.histories.notation import (
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
-from hearsay.histories.spelling import not_one_of
 from hearsay.report.log import SOURCES, LogLine, read_run_log
 from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore

@@ -18,11 +18,11 @@ from rich.text import Text
 from hearsay.base.durations import nanoseconds_in
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import say_no_match
 from hearsay.cli.terminal import Terminal, print_text
 from hearsay.histories.quantities import format_count
-from hearsay.histories.spelling import not_one_of
 from hearsay.nemesis.kinds import FAULT_KINDS, why_unknown
 from hearsay.report.text import COLOURS
 from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary

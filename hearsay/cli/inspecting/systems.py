@@ -15,8 +15,8 @@ from typing import Final
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.mistakes import BUNDLED
+from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
-from hearsay.histories.spelling import not_one_of
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.system_under_test.system import System
 

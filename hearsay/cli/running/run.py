@@ -29,7 +29,7 @@ from hearsay.library.run import RunWatcher, run
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 
 
 def make_runs(

@@ -45,7 +45,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.child import module_command
+from hearsay.system_under_test.processes.child import module_command
 from hearsay.system_under_test.settings import Campaign, Clients, Files
 from hearsay.system_under_test.system import Reconfigurable, Replicated, Settling
 from hearsay.workloads.options import option

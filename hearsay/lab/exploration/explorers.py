@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 from hearsay.base.errors import BadInput
 from hearsay.base.names import MS
 from hearsay.base.seeds import derive
-from hearsay.histories.spelling import not_one_of
+from hearsay.base.spelling import not_one_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

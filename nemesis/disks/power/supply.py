@@ -29,7 +29,7 @@ from hearsay.nemesis.effects import Evidence, Tearing
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.nemesis.supervisor.filter import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
 
 _FAILING_S: Final = 0.1

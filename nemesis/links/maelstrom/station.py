@@ -14,7 +14,7 @@ import msgspec
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
 from hearsay.nemesis.links.maelstrom.stream import LineStream
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.nodes.child import ChildProcess
+from hearsay.system_under_test.processes.child import ChildProcess
 
 GREETING_MAX_S: Final = 10.0
 GREETING_MAX_S_PER_NODE: Final = 0.3

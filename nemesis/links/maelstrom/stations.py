@@ -17,9 +17,9 @@ from hearsay.nemesis.links.maelstrom.station import Station
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.child import ChildProcess
 from hearsay.system_under_test.nodes.nodes import Attachment, Launch
-from hearsay.system_under_test.nodes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 
 NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault)
 NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"

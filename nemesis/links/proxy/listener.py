@@ -11,7 +11,7 @@ from typing import Final
 
 from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.nodes.ports import OUT_OF_RESOURCES
+from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES
 
 LOOPBACK: Final = "127.0.0.1"
 _BACKLOG: Final = 1024

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from hearsay.nemesis.links.proxy.sockets import ask_kernel, sockets_of
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 
 _ANY_COOKIE: Final = b"\xff" * 8
 _INODE_AT: Final = 68

@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from hearsay.nemesis.links.proxy.sockets import ask_kernel, sockets_of
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 
 _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": "0A", "udp": "07"}

@@ -14,8 +14,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from hearsay.system_under_test.nodes import tree
-from hearsay.system_under_test.nodes.owner import read_as_owner
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.owner import read_as_owner
 
 _SOCK_DIAG: Final = 4
 """The netlink protocol by which the kernel describes sockets (NETLINK_SOCK_DIAG)."""

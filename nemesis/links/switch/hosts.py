@@ -35,7 +35,7 @@ from hearsay.system_under_test.hosts.host import (
 )
 from hearsay.system_under_test.hosts.isolation import is_isolated, isolated
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes import linux
+from hearsay.system_under_test.processes import linux
 
 SUBNET: Final = IPv4Network("10.77.0.0/24")
 FIRST_PORT: Final = 7000

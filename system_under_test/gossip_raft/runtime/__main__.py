@@ -17,9 +17,9 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirec
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_to
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
-from hearsay.system_under_test.nodes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.nodes.own import PARENT_HELP, die_with_parent, fail, say_ready
-from hearsay.system_under_test.nodes.signals import on_termination
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
+from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready
+from hearsay.system_under_test.processes.signals import on_termination
 
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")
 

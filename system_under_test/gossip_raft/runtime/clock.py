@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 
 from hearsay.base.names import Nanos
-from hearsay.system_under_test.nodes.linux import true_monotonic_ns
+from hearsay.system_under_test.processes.linux import true_monotonic_ns
 
 
 def seconds_since_1970() -> int:

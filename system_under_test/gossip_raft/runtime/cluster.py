@@ -16,7 +16,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     LOOPBACK,
     Configuration,
 )
-from hearsay.system_under_test.nodes.child import ChildProcess, Death
+from hearsay.system_under_test.processes.child import ChildProcess, Death
 
 NODE_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime"
 GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.gateway"

@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from hearsay.base.names import NodeId
-from hearsay.histories.spelling import choose_from, not_one_of
+from hearsay.base.spelling import choose_from, not_one_of
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 

@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
-from hearsay.system_under_test.nodes.errors import ChildExitCode
+from hearsay.system_under_test.processes.errors import ChildExitCode
 
 HAND_OVER_MAX_S: Final = 3.0
 """The time limit, in seconds, for a stopping node to hand over leadership and finish its work.

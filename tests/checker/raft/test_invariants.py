@@ -545,7 +545,9 @@ def test_an_entry_that_no_leader_had_is_found() -> None:
     assert found(verdict, "entries come from leaders").explanation == (
         "n1 appended entry 4 of term 1, which n0, the leader, never wrote"
     )
-    n0.append(1)  # Clocks may differ, so it proves nothing that n0's append is recorded later.
+    n0.append(
+        1
+    )  # VectorClocks may differ, so it proves nothing that n0's append is recorded later.
     assert isinstance(judge(n0, n1, n2), Valid)
 
 

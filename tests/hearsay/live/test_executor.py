@@ -28,7 +28,7 @@ from hearsay.nemesis.fault import HealAll, Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.user_code.client import Done, OperationClient
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.generators.base import Calls

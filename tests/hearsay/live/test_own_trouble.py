@@ -27,9 +27,10 @@ from hearsay.live import run as live
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.links.proxy.connection import Connection
 from hearsay.runs.store import CAMPAIGNS
-from hearsay.system_under_test.nodes import nodes, tree
-from hearsay.system_under_test.nodes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.nodes import nodes
 from hearsay.system_under_test.nodes.logs import LogWatch
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 from hearsay.system_under_test.user_code import client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.workloads.generators.base import Stagger

@@ -15,7 +15,7 @@ from hearsay.base.wall_clock import pause
 from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.effects import CALLS, Evidence, Moment
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 from tests.nemesis.supervisor.supervised import Supervised, supervised
 
 pytestmark = pytest.mark.live

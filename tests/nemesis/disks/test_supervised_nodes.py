@@ -23,7 +23,7 @@ from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import CrashAt, FailSync, Fault, FillDisk, ReadOnlyDisk
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
-from hearsay.system_under_test.nodes.child import ChildProcess
+from hearsay.system_under_test.processes.child import ChildProcess
 from tests.hearsay.cli.hearsay import hearsay_here
 from tests.nemesis.supervisor.supervised import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk

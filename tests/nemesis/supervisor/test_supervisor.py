@@ -18,7 +18,7 @@ from hearsay.nemesis.supervisor import trial
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.nemesis.supervisor.filter import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 from tests.nemesis.supervisor.supervised import supervised
 from tests.processes import TIMEOUT_S
 
@@ -82,7 +82,7 @@ def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> 
     (tmp_path / "real" / "log").touch()
     handler = Scripted(Trap("openat").when(2, os.O_DSYNC), Trap("fsync"))
     with supervised(tmp_path, handler) as program:
-        program.do("from hearsay.system_under_test.nodes import linux")
+        program.do("from hearsay.system_under_test.processes import linux")
         private = "linux.mount('none', '/', flags=linux.ALL_PRIVATE)"
         if program.do(f"linux.unshare(linux.NEW_MOUNT); {private}") != "ok":
             pytest.skip("only root has a view of its own")

@@ -68,7 +68,7 @@ def test_a_system_names_what_is_not_installed(
     with pytest.raises(Raised, match=f"(apt install|conda-forge) {PACKAGES[name]}") as raised:
         in_time(load_system(name).command, node(tmp_path), seconds=5)
     # The error points to a line of the system's file, even though that file is part of Hearsay.
-    assert re.search(r"bundled/\w+\.py:", str(raised.value))
+    assert re.search(r"databases/\w+\.py:", str(raised.value))
 
 
 def test_maelstrom_asks_for_the_program_to_run(tmp_path: Path) -> None:

@@ -28,7 +28,7 @@ from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
 from hearsay.runs.workers import spread
 from hearsay.system_under_test.hosts.host import HARNESS, on, run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import isolated
-from hearsay.system_under_test.nodes import linux
+from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import UserThread
 from tests.hearsay.cli.hearsay import hearsay_here

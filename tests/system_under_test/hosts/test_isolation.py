@@ -17,7 +17,7 @@ import pytest
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.histories.errors import UnwritableHistory
 from hearsay.system_under_test.hosts.isolation import Tell, isolated
-from hearsay.system_under_test.nodes import tree
+from hearsay.system_under_test.processes import tree
 from tests.processes import ROOT, TIMEOUT_S, eventually, python, wait_until_dead
 
 

@@ -15,8 +15,8 @@ import pytest
 from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes import launcher
-from hearsay.system_under_test.nodes.errors import ProcessFailed
-from hearsay.system_under_test.nodes.linux import call_libc
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.system_under_test.system import Client, System
 from tests.processes import ROOT, wait_until_dead
 

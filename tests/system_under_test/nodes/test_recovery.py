@@ -14,7 +14,7 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.nodes import nodes
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessFailed
 
 pytestmark = pytest.mark.live
 

@@ -5,8 +5,8 @@ are collected in the *pool*, ``Memory.pool``. The numbered pruning rules are lis
 ``kernel.py``.
 
 Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
-and tests work around that (``hearsay/base/kernel_cache.py``).  In any other program, touch ``kernel.py``
-after a change in this file.
+and tests work around that (``hearsay/base/kernel_cache.py``).  In any other program, touch
+``kernel.py`` after a change in this file.
 """
 
 from __future__ import annotations

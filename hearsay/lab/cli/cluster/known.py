@@ -13,7 +13,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.nodes.errors import LiveError
+from hearsay.system_under_test.processes.errors import LiveError
 
 
 def known_cluster(configuration: Path | None, data: Path) -> Configuration:

@@ -32,8 +32,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.nodes.child import Death
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 
 def up(

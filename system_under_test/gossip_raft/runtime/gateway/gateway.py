@@ -93,9 +93,9 @@ from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_pr
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, SessionRunner
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GATEWAY, Server, start_server
-from hearsay.system_under_test.nodes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.nodes.own import PARENT_HELP, die_with_parent, fail, say_ready
-from hearsay.system_under_test.nodes.signals import on_termination
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
+from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready
+from hearsay.system_under_test.processes.signals import on_termination
 
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
 LOG_PAGE: Final = 1000

@@ -10,7 +10,6 @@ from msgspec import structs
 from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
-from hearsay.histories import op
 from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.settling import waits
@@ -139,7 +138,7 @@ def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None
     statuses = {node: status(node, "follower", at(1, 4), leader=A) for node in (B, C)}
     stuck = waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
     assert stuck[0].reason.endswith("votes; each of b, c believes that a leads term 2")
-    ending = Settled(time=op.Nanos(1), settled=False, detail="", waits=stuck)
+    ending = Settled(time=Nanos(1), settled=False, detail="", waits=stuck)
     verdict = check_liveness([ending], {})
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].nodes == (B, C)

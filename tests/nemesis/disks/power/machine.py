@@ -27,7 +27,7 @@ from tests.processes import ROOT, TIMEOUT_S
 _LAUNCHER = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.nodes.hand_over import submit
+from hearsay.system_under_test.processes.hand_over import submit
 submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 os.execvp(sys.argv[4], sys.argv[4:])
 """

@@ -18,7 +18,7 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.partition import isolate
 from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import System
 from tests.processes import ROOT
 

@@ -19,7 +19,7 @@ from hearsay.nemesis.links.maelstrom.router import message_of
 from hearsay.nemesis.links.maelstrom.stations import Stations
 from hearsay.nemesis.links.maelstrom.stream import LineStream
 from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
-from hearsay.system_under_test.nodes.child import ChildProcess
+from hearsay.system_under_test.processes.child import ChildProcess
 
 PATIENCE_S = 20
 

@@ -29,7 +29,7 @@ from hearsay.runs.verdict_file import of_verdict, sentence
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
 CLIENTS = 16

@@ -43,9 +43,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.nodes.child import Death
-from hearsay.system_under_test.nodes.errors import LiveError
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 TIMING = {
     "election_timeout_min_ms": 400,

@@ -26,7 +26,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, N
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
     PATIENCE,
     TIMING,

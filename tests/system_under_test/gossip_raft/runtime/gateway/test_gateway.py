@@ -27,8 +27,8 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
     RawObjects,
     parse_objects,
 )
-from hearsay.system_under_test.nodes.child import Death
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 

@@ -49,7 +49,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
-from hearsay.system_under_test.nodes.ports import ReservedPort
+from hearsay.system_under_test.processes.ports import ReservedPort
 
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))

@@ -17,9 +17,9 @@ from pathlib import Path
 from stat import S_IWUSR
 from typing import Final
 
-from hearsay.system_under_test.nodes.errors import OutOfControl, ProcessFailed
-from hearsay.system_under_test.nodes.linux import tgkill
-from hearsay.system_under_test.nodes.owner import read_as_owner
+from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.linux import tgkill
+from hearsay.system_under_test.processes.owner import read_as_owner
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.nodes import tree
-from hearsay.system_under_test.nodes.errors import OutOfControl
-from hearsay.system_under_test.nodes.tree import TreeProcess
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.errors import OutOfControl
+from hearsay.system_under_test.processes.tree import TreeProcess
 
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
 FAMILY = """
 import os, signal, sys
-from hearsay.system_under_test.nodes.own import adopt_orphans
+from hearsay.system_under_test.processes.own import adopt_orphans
 
 adopt_orphans()
 ready, told = os.pipe()

@@ -14,7 +14,7 @@ import sys
 import threading
 from typing import Final
 
-from hearsay.system_under_test.nodes.errors import ChildExitCode, LiveError
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.nodes.child import ChildProcess
-from hearsay.system_under_test.nodes.errors import ProcessFailed
+from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.errors import ProcessFailed
 
 
 async def test_a_long_stack_trace_does_not_push_out_the_fatal_line(

@@ -13,8 +13,8 @@ import socket
 import struct
 from typing import Final
 
-from hearsay.system_under_test.nodes.call_numbers import native
-from hearsay.system_under_test.nodes.linux import call_libc
+from hearsay.system_under_test.processes.call_numbers import native
+from hearsay.system_under_test.processes.linux import call_libc
 
 KILLABLE: Final = b"killable"
 """Sent with the listener if only a fatal signal interrupts a call that the supervisor holds."""

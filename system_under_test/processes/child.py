@@ -16,8 +16,8 @@ import msgspec
 
 from hearsay.base.background import in_background
 from hearsay.histories.cluster.log_lines import fatal_line
-from hearsay.system_under_test.nodes import tree
-from hearsay.system_under_test.nodes.errors import NotReady, ProcessFailed
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
