@@ -100,7 +100,7 @@ def browser(session: nox.Session) -> None:
     if not any(map(shutil.which, CHROMIUM)):
         _apt_install(session, "chromium")
     if shutil.which("npm"):
-        session.run(PYTHON, "-m", "hearsay.report.bundle", "--check")
+        session.run(PYTHON, "-m", "tests.hearsay.report.bundle", "--check")
     else:
         session.log("npm is missing: not checking that report.js is up to date with its sources")
     session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/hearsay", *session.posargs)

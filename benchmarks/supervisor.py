@@ -22,7 +22,8 @@ from rich.table import Table
 from benchmarks.cluster.etcd import EtcdCluster
 from benchmarks.measure import Limit
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.fault import FailSync, Fault, FillDisk, LosePower
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.disk import FailSync, FillDisk, LosePower
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.databases.etcd import Etcd
 from hearsay.system_under_test.node import Node

@@ -215,8 +215,13 @@ def headline_of(anomaly: Anomaly) -> Headline:
     said = anomaly.headline or anomaly.explanation
     if said.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
         said = said[:1].upper() + said[1:]
-    kind = anomaly.kind
-    return Headline(said, f"breaks: {kind}" if kind in _REPLICATION else _LABELS.get(kind, kind))
+    name = name_of_kind(anomaly.kind)
+    return Headline(said, f"breaks: {name}" if anomaly.kind in _REPLICATION else name)
+
+
+def name_of_kind(kind: str) -> str:
+    """Return what people call anomalies of this ``kind``, or the rule that they break."""
+    return _LABELS.get(kind, kind)
 
 
 def rule_broken_by(kind: str) -> str:

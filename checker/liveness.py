@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -96,12 +95,13 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
 
 def _symptom(death: NodeDied) -> str:
     """Return the exit status and the fatal line, or else what is constant in how the node ended."""
-    if (status := re.search(r"exit code \d+$|\bSIG[A-Z]+$", death.status)) is None:
+    if (status := death.exit_status) is None:
         return without_numbers(death.status)
+    name = f"exit code {status}" if isinstance(status, int) else status
     # Other signals come without warning, so the last line is whatever the node was busy with.
-    chose_to_end = not status[0].startswith("SIG") or status[0] == "SIGABRT"
+    chose_to_end = isinstance(status, int) or status == "SIGABRT"
     line = without_numbers(fatal_line(death.last_lines, may_be_any=chose_to_end))
-    return f"{status[0]}: {line}" if line else status[0]
+    return f"{name}: {line}" if line else name
 
 
 def _last_words(death: NodeDied) -> str:

@@ -237,22 +237,12 @@ def event_number(time: Nanos) -> str:
     return f"event {time}"
 
 
-def nanoseconds(time: Nanos) -> str:
-    """Return the exact time, ``1204 ns``."""
-    return f"{time} ns"
-
-
 def _seconds(decimals: int) -> Clock:
     def clock(time: Nanos) -> str:
         whole, rest = divmod(round(time, decimals - 9), SECOND)
         return f"{whole}.{rest:09d}"[: decimals - 9 or None] + " s"
 
     return clock
-
-
-def print_history(history: History) -> str:
-    """Return the history in this notation with exact times, for ``parse_history`` to read back."""
-    return "".join(describe_op(op, nanoseconds) + "\n" for op in history.ops)
 
 
 def parse_history(text: str) -> History:

@@ -2,7 +2,7 @@
 
 A fault does not say how long it lasts; a schedule does.  The class of each fault, in
 ``nemesis.faults``, says what it does, how it is undone and which capabilities a system needs.  This
-module joins them into one union, and other packages import them from here.
+module joins them into one union.
 """
 
 from __future__ import annotations
@@ -11,101 +11,13 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.nemesis.faults.clock import (
-    AnyClockFault,
-    BumpClock,
-    DriftClock,
-    SkewClock,
-    StrobeClock,
-)
+from hearsay.nemesis.faults.clock import AnyClockFault
 from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.faults.damage import (
-    AnyDamageFault,
-    FlipBit,
-    LoseDisk,
-    RestoreFile,
-    TruncateFile,
-    ZeroBlock,
-)
-from hearsay.nemesis.faults.disk import (
-    AnyDiskFault,
-    FailSync,
-    FillDisk,
-    LosePower,
-    ReadOnlyDisk,
-    SlowDisk,
-    TearLog,
-)
-from hearsay.nemesis.faults.membership import (
-    MembershipFault,
-    RemoveNode,
-    ReplaceNode,
-    TransferLeadership,
-)
-from hearsay.nemesis.faults.network import (
-    CUT,
-    Bridge,
-    FlappingPrimary,
-    Halves,
-    Isolate,
-    LeaderSide,
-    LossyLinks,
-    MajoritiesRing,
-    NetworkFault,
-    NonTransitive,
-    OneWay,
-    Partition,
-    PartitionFault,
-    ResetConnections,
-    Shun,
-    Sieve,
-    SlowLinks,
-    degraded_name,
-)
-from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, ProcessFault, Terminate
-
-__all__ = [
-    "Bridge",
-    "BumpClock",
-    "CrashAt",
-    "Custom",
-    "DriftClock",
-    "FailSync",
-    "Fault",
-    "FillDisk",
-    "FlappingPrimary",
-    "FlipBit",
-    "Halves",
-    "HealAll",
-    "Isolate",
-    "Kill",
-    "LeaderSide",
-    "LoseDisk",
-    "LosePower",
-    "LossyLinks",
-    "MajoritiesRing",
-    "NonTransitive",
-    "OneWay",
-    "PartitionFault",
-    "Pause",
-    "ReadOnlyDisk",
-    "RemoveNode",
-    "ReplaceNode",
-    "ResetConnections",
-    "RestoreFile",
-    "Shun",
-    "Sieve",
-    "SkewClock",
-    "SlowDisk",
-    "SlowLinks",
-    "StrobeClock",
-    "TearLog",
-    "Terminate",
-    "TransferLeadership",
-    "TruncateFile",
-    "ZeroBlock",
-    "kind_of",
-]
+from hearsay.nemesis.faults.damage import AnyDamageFault
+from hearsay.nemesis.faults.disk import AnyDiskFault
+from hearsay.nemesis.faults.membership import MembershipFault
+from hearsay.nemesis.faults.network import CUT, NetworkFault, Partition, degraded_name
+from hearsay.nemesis.faults.process import ProcessFault
 
 
 class HealAll(Struct, frozen=True, tag_field="kind", tag="heal-all"):

@@ -14,7 +14,10 @@ from msgspec.structs import replace
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import Custom, Fault, HealAll, RemoveNode, Shun, TransferLeadership
+from hearsay.nemesis.fault import Fault, HealAll
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
+from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.kinds import Form, steps_of
 from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.schedule import Timed

@@ -9,8 +9,9 @@ from typing import TypeVar, assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.effects import Evidence, Link, together
-from hearsay.nemesis.fault import Fault, HealAll, Shun, kind_of
+from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.base import Hit, LinkFault, NodeFault, Scene
+from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There

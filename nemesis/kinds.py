@@ -15,57 +15,49 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.old_names import OLD_FAULTS
 from hearsay.base.spelling import did_you_mean, not_one_of
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import (
-    Bridge,
+from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.clock import (
+    LEASE_DRIFT_PPM,
     BumpClock,
-    CrashAt,
-    Custom,
     DriftClock,
+    SkewClock,
+    SlightDrift,
+    StrobeClock,
+)
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
+from hearsay.nemesis.faults.disk import (
     FailSync,
-    Fault,
     FillDisk,
-    FlappingPrimary,
-    FlipBit,
-    Halves,
-    HealAll,
-    Isolate,
-    Kill,
-    LeaderSide,
-    LoseDisk,
     LosePower,
+    ReadOnlyDisk,
+    SlowDisk,
+    TearLog,
+)
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.network import (
+    AnyCallFault,
+    Bridge,
+    CloseSlowly,
+    FlappingPrimary,
+    HalfOpenConnections,
+    Halves,
+    Isolate,
+    LeaderSide,
+    LimitConnections,
     LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
-    Pause,
-    ReadOnlyDisk,
-    RemoveNode,
-    ReplaceNode,
-    ResetConnections,
-    RestoreFile,
-    Shun,
-    Sieve,
-    SkewClock,
-    SlowDisk,
-    SlowLinks,
-    StrobeClock,
-    TearLog,
-    Terminate,
-    TransferLeadership,
-    TruncateFile,
-    ZeroBlock,
-    kind_of,
-)
-from hearsay.nemesis.faults.clock import LEASE_DRIFT_PPM, SlightDrift
-from hearsay.nemesis.faults.network import (
-    AnyCallFault,
-    CloseSlowly,
-    HalfOpenConnections,
-    LimitConnections,
     RandomDelays,
     RefuseConnections,
+    ResetConnections,
+    Shun,
+    Sieve,
+    SlowLinks,
     Throttle,
 )
+from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_MIN
 from hearsay.nemesis.schedule import Timed

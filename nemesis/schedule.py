@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import reduce
 from operator import getitem
 from typing import Final
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
 from hearsay.base.old_names import OLD_FAULTS
@@ -114,20 +112,6 @@ class Schedule(Struct, frozen=True, kw_only=True):
     def describe(self) -> str:
         """Return one line per step: when, for how long, what."""
         return "\n".join(_line(step) for step in self.steps)
-
-
-def arrange(steps: Iterable[Timed], healed_ns: int) -> Schedule:
-    """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
-
-    A fault that would last beyond ``healed_ns`` is cut short; one that would begin at or after that
-    time is left out.
-    """
-    kept = [
-        replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
-        for step in sorted(steps, key=lambda step: step.at_ns)
-        if step.at_ns < healed_ns
-    ]
-    return Schedule(steps=(*kept, heal_at(healed_ns)))
 
 
 def heal_at(at_ns: int) -> Timed:

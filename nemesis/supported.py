@@ -13,15 +13,17 @@ from hearsay.base.mistakes import defined_at
 from hearsay.base.names import SECOND
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.clocks.leased_time import vdso_obstacle
-from hearsay.nemesis.fault import (
-    CrashAt,
-    Custom,
-    Fault,
-    FlappingPrimary,
-    HealAll,
-)
+from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.base import LinkFault
-from hearsay.nemesis.faults.network import CUT, Imposed, Partition, ResetConnections
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.network import (
+    CUT,
+    FlappingPrimary,
+    Imposed,
+    Partition,
+    ResetConnections,
+)
+from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultKind, FaultSeries, Form, always
 from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.stations import NEED_CONNECTIONS, NO_CONNECTIONS

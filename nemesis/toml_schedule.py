@@ -20,7 +20,8 @@ from hearsay.base.spelling import choose_from
 from hearsay.histories.misfit import Field, misfit_of
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import Custom, Fault, HealAll, kind_of
+from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.fitting import misfit_of_step
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_op
 from hearsay.histories.op import FOREVER, Op, ProcessId
 
 
@@ -37,3 +39,8 @@ def late_reads(values: list[int | None], since: int) -> list[Op]:
         op_of(since + n, 10_000, Read("x"), Ok((value,)), (10_000 + 2 * n, 10_001 + 2 * n))
         for n, value in enumerate(values)
     ]
+
+
+def print_history(history: History) -> str:
+    """Return the history in our notation with exact times, for ``parse_history`` to read back."""
+    return "".join(describe_op(op, lambda time: f"{time} ns") + "\n" for op in history.ops)

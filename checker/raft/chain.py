@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from hashlib import blake2b
 from struct import Struct, error
 from typing import Final
@@ -34,11 +33,3 @@ def link(previous: int, term: int, digest: int) -> int:
             f"term {term} or digest {digest} of an entry is not an unsigned 64-bit number"
         ) from problem
     return int.from_bytes(blake2b(block, digest_size=8).digest(), "big")
-
-
-def chain(entries: Iterable[tuple[int, int]]) -> int:
-    """Return the digest of a log, given as (term, entry digest) from index 1 on."""
-    head = EMPTY
-    for term, digest in entries:
-        head = link(head, term, digest)
-    return head

@@ -77,7 +77,6 @@ class TransactionJudgement:
 
     Attributes:
         inferred: The dependencies between its transactions.
-        words: The helper that describes its transactions in text.
         findings: The anomalies, with a few examples of each kind.
         kinds: The names of all anomalies found, even those without an example in ``findings``.
         ruled_out: The models that forbid any of these anomalies, weakest first.
@@ -91,7 +90,6 @@ class TransactionJudgement:
     """
 
     inferred: Inferred
-    words: Words
     findings: tuple[Finding, ...]
     kinds: tuple[str, ...]
     ruled_out: tuple[str, ...]
@@ -270,7 +268,6 @@ def _judged(
     unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return TransactionJudgement(
         inferred=inferred,
-        words=words,
         findings=tuple(findings),
         kinds=kinds,
         ruled_out=ruled_out,

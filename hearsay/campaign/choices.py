@@ -31,11 +31,12 @@ from hearsay.campaign.task import Task
 from hearsay.checker.figures import AVAILABILITY
 from hearsay.driver.planning import node_names, plan_faults
 from hearsay.driver.system_file import prepare, with_defaults
+from hearsay.judging.asked import Unpromised
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import FlappingPrimary, TearLog
 from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.damage import is_damage
-from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.faults.disk import TearLog
+from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in, words_for
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
@@ -120,6 +121,8 @@ class _Survey:
     def _obstacle(self, drawn: Mapping[str, str]) -> str | None:
         try:
             self._prepare(drawn)
+        except Unpromised as error:
+            return error.reason  # Workloads with the same reason are listed together.
         except BadInput as error:
             return str(error)
         return None
@@ -135,8 +138,7 @@ class _Survey:
         possible = []
         for value in dict.fromkeys(values) if self._is_open(name) else ():
             if why := self._obstacle({name: value}):
-                reason = why.removeprefix(f"--{name} {value}: ").partition("; try ")[0]
-                self._left_out[reason].append(f"{name} {value}")
+                self._left_out[why].append(f"{name} {value}")
             else:
                 possible.append(value)
         return tuple(possible)

@@ -34,7 +34,7 @@ class LocalWorkers(Pool[Item, Record]):
         super().__init__(
             partial(perform, place),
             jobs,
-            lost=lambda item, why: failure_record(item, why, 0.0),
+            lost=lambda item, ended: failure_record(item, str(ended), 0.0),
             seconds_max=place.budget.task_seconds,
             meanwhile=meanwhile,
             has_room=_Load(jobs - spare).has_room if spare else lambda _: True,

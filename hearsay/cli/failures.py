@@ -12,29 +12,26 @@ from hearsay.histories.errors import HistoryError, UnwritableHistory
 
 
 def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
-    """Return the line to print to stderr, and the exit code for ``error``."""
+    """Return what went wrong, in one line, and the exit code for ``error``."""
     text = ": ".join(line.strip() for line in str(error).splitlines())
     match error:
         case HearsayError():
-            return f"hearsay: {text}", error.exit_code
+            return text, error.exit_code
         case UnwritableHistory():
-            return f"hearsay: {text}", ExitCode.ENVIRONMENT
+            return text, ExitCode.ENVIRONMENT
         case HistoryError():
-            return f"hearsay: {text}", ExitCode.BAD_INPUT
+            return text, ExitCode.BAD_INPUT
         case MemoryError():
-            return (
-                "hearsay: out of memory; a shorter run or history needs less",
-                ExitCode.ENVIRONMENT,
-            )
+            return "out of memory; a shorter run or history needs less", ExitCode.ENVIRONMENT
         case OSError(errno=errno.ENOSPC):
-            line = "hearsay: no space left on the disk; 'hearsay runs --prune' deletes old runs"
+            line = "no space left on the disk; 'hearsay runs --prune' deletes old runs"
             return line, ExitCode.ENVIRONMENT
         case OSError():
-            line = f"hearsay: the environment failed: {text}; see {_keep_traceback(error)}"
+            line = f"the environment failed: {text}; see {_keep_traceback(error)}"
             return line, ExitCode.ENVIRONMENT
         case _:
             problem = f"{type(error).__name__}: {text}" if text else type(error).__name__
-            line = f"hearsay: a bug in Hearsay, so there is no verdict: {problem}"
+            line = f"a bug in Hearsay, so there is no verdict: {problem}"
             line += f"; please report it, and attach the traceback: {_keep_traceback(error)}"
             return line, ExitCode.ENVIRONMENT
 

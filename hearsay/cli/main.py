@@ -107,7 +107,7 @@ def main(commands: typer.Typer = app) -> None:
         from hearsay.cli.failures import explain_failure
 
         line, code = explain_failure(error)
-        _tell(line)
+        _tell(f"hearsay: {line}")
         _end(code)
     _end(said or 0)
 

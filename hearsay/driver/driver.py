@@ -72,7 +72,6 @@ from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
-    MAIN_PHASE,
     Completed,
     Event,
     FaultBegan,
@@ -82,6 +81,7 @@ from hearsay.histories.cluster.event import (
     NodeDied,
     Note,
     Settled,
+    Topic,
     Wait,
 )
 from hearsay.histories.op import FOREVER, ProcessId
@@ -115,7 +115,7 @@ SHIFT_MAX: Final = Nanos(1_500_000_000)
 
 
 class Phase(Enum):
-    MAIN = MAIN_PHASE
+    MAIN = "main phase"
     DRAINING = "waiting for the calls in flight"
     HEALING = "healing"
     PROBING = "probing connectivity"
@@ -212,10 +212,14 @@ class Driver:
             settle_max=max(self._options.settle_max, least),
         )
 
-    def start(self, now: Nanos) -> tuple[Effect, ...]:
-        """Open the clients.  Call this once, before anything else."""
+    def start(self, now: Nanos, *, is_live: bool = False) -> tuple[Effect, ...]:
+        """Open the clients.  Call this once, before anything else.
+
+        Only a live run marks its main phase in the journal; a simulated one begins at 0.
+        """
         assert self._phase is None, "a driver drives one run"
         self._start = self._now = now
+        self._main_topic: Topic = "main-phase" if is_live else ""
         for worker in range(self._options.concurrency):
             self._open(ProcessId(worker))
         self._enter(Phase.MAIN, Nanos(now + self._options.time_limit))
@@ -335,12 +339,26 @@ class Driver:
         return self._taken()
 
     def node_died(
-        self, node: str, status: str, last_lines: tuple[str, ...], now: Nanos, excuse: str = ""
+        self,
+        node: str,
+        status: str,
+        last_lines: tuple[str, ...],
+        now: Nanos,
+        *,
+        excuse: str = "",
+        exit_status: int | str | None = None,
     ) -> tuple[Effect, ...]:
         """Note that a node's process ended unexpectedly."""
         self._advance(now)
         self._journal(
-            NodeDied(time=now, node=node, status=status, last_lines=last_lines, excuse=excuse)
+            NodeDied(
+                time=now,
+                node=node,
+                status=status,
+                last_lines=last_lines,
+                excuse=excuse,
+                exit_status=exit_status,
+            )
         )
         return self._taken()
 
@@ -438,7 +456,7 @@ class Driver:
         if over or self._exhausted or self._problem is not None:
             for fault, why in self._times.rest(self._now - self._start):
                 self._miss(fault, why)
-            self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
+            self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}", self._main_topic)
             self._enter(Phase.DRAINING, FOREVER)
 
     def _run_probing(self, over: bool) -> None:
@@ -480,7 +498,7 @@ class Driver:
         self._ask_at = FOREVER
         self._step_done = self._exhausted = False
         if self._problem is None:
-            self._note(phase.value)
+            self._note(phase.value, self._main_topic if phase is Phase.MAIN else "")
 
     def _blame(self, generator: str, error: Exception) -> None:
         if isinstance(error, UserCodeFailed):
@@ -681,8 +699,8 @@ class Driver:
             return  # Nodes may be reported dead at shutdown, but ``Finished`` is last (law 7).
         self._effects.append(WriteEvent(event))
 
-    def _note(self, text: str) -> None:
-        self._journal(Note(time=self._now, text=text))
+    def _note(self, text: str, topic: Topic = "") -> None:
+        self._journal(Note(time=self._now, text=text, topic=topic))
 
     def _taken(self) -> tuple[Effect, ...]:
         effects, self._effects = tuple(self._effects), []

@@ -91,14 +91,14 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
             case TransactionChecker(models=models):
                 wanted = _SERIAL.get(promise) or model
                 if wanted is None or wanted in UNTESTED:
-                    raise _says_nothing(options, promise, "transactions", "register")
+                    raise Unpromised(options.workload, promise, "transactions", "register")
                 return (
                     options if models == (wanted,) else replace(options, consistency_model=wanted)
                 )
             case LinearizabilityChecker():
                 wanted = condition or _SINGLE.get(model or "")
                 if wanted is None:
-                    raise _says_nothing(options, promise, "single objects", "mini")
+                    raise Unpromised(options.workload, promise, "single objects", "mini")
                 return (
                     options
                     if wanted == LINEARIZABLE
@@ -109,8 +109,16 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
     return options
 
 
-def _says_nothing(options: RunOptions, promise: str, about: str, fitting: str) -> BadInput:
-    return BadInput(
-        f"--workload {options.workload}: the system promises {promise}, which says nothing about"
-        f" {about}; try --workload {fitting}, or use --consistency-model to choose what to check"
-    )
+class Unpromised(BadInput):
+    """The system's promise says nothing about what the workload tests."""
+
+    def __init__(self, workload: str, promise: str, about: str, fitting: str) -> None:
+        super().__init__(workload, promise, about, fitting)  # So that it can be pickled.
+        self.reason = f"the system promises {promise}, which says nothing about {about}"
+        self._workload, self._fitting = workload, fitting
+
+    def __str__(self) -> str:
+        return (
+            f"--workload {self._workload}: {self.reason}; try --workload {self._fitting},"
+            " or use --consistency-model to choose what to check"
+        )

@@ -11,8 +11,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import SECOND
 from hearsay.histories.call import Ok
-from hearsay.histories.cluster.event import MAIN_PHASE, Event, Note, without_calls
-from hearsay.histories.cluster.poll import UNANSWERED
+from hearsay.histories.cluster.event import Event, Note, without_calls
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import Op
 from hearsay.histories.pairing import UNFINISHED
@@ -44,7 +43,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
     notes = [event for event in without_calls(events) if isinstance(event, Note)]
-    marks = [note.time for note in notes if note.text.startswith(MAIN_PHASE)]
+    marks = [note.time for note in notes if note.topic == "main-phase"]
     if record.is_simulated or len(marks) < 2:
         return []
     options, main = record.options, _Span(marks[0], marks[1])
@@ -58,7 +57,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
         *(() if stalls else _missed_rate(options, len(undisturbed), seconds)),
         *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.suffered, calls),
-        *(note.text for note in notes if note.text.startswith(UNANSWERED)),
+        *(note.text for note in notes if note.topic == "polls"),
     ]
 
 

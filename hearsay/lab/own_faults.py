@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from hearsay.nemesis.catalogue import STOCK
-from hearsay.nemesis.fault import Isolate, OneWay
+from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.kinds import FaultKind, always
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader

@@ -35,7 +35,7 @@ from hearsay.nemesis.kinds import words_for
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.workers import Pool
+from hearsay.runs.workers import Pool, WorkerEnded
 from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.shrinking.failure import stored_verdicts, symptom_of, wanted_anomalies
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
@@ -317,8 +317,8 @@ def _outcome_of(made: JudgedRun, anomaly: str) -> _Outcome:
     return _Outcome(symptom=symptom, run=made.directory)
 
 
-def _lost(trial: LiveTrial, why: str) -> _Outcome:
-    return _Outcome(trouble=f"trial {trial.number}: {why.partition(', while')[0]}")
+def _lost(trial: LiveTrial, ended: WorkerEnded) -> _Outcome:
+    return _Outcome(trouble=f"trial {trial.number}: {ended.how}")
 
 
 def _is_possible(

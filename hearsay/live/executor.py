@@ -114,7 +114,7 @@ class LiveRun:
         nemesis = self._task(self._take_steps())
         self._system.nodes.on_death = self._node_died
         try:
-            self._obey(self._driver.start(self._clock.now()))
+            self._obey(self._driver.start(self._clock.now(), is_live=True))
             phase: Phase | None = None
             while not self._driver.finished:
                 self._obey(self._next_batch())
@@ -290,6 +290,13 @@ class LiveRun:
             case _:
                 assert_never(step)
 
-    def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
+    def _node_died(
+        self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
+    ) -> None:
         excuse = self._excuse(NodeId(node))
-        self._tell(self._driver.node_died(node, status, last_lines, self._clock.now(), excuse))
+        now = self._clock.now()
+        self._tell(
+            self._driver.node_died(
+                node, status, last_lines, now, excuse=excuse, exit_status=exit_status
+            )
+        )

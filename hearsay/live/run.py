@@ -130,7 +130,9 @@ async def run_live(
                 problem = await _interruptible(live)
                 await running.polling.finish(may_wait=problem is None)
                 complaints = running.polling.complaints()
-                journal.write(*(Note(time=clock.now(), text=each) for each in complaints))
+                journal.write(
+                    *(Note(time=clock.now(), text=each, topic="polls") for each in complaints)
+                )
         running.guarded.check()
     except SideEffect as error:
         return Incomplete(str(error), ExitCode.INCONCLUSIVE)

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias, TypeVar
 import numpy as np
 
 from hearsay.base.names import MS
-from hearsay.checker.anomalies import headline_of
+from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
@@ -443,7 +443,7 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
         span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
         listed.append(
             {
-                "kind": shorten(headline_of(anomaly).label.removeprefix("breaks: ")),
+                "kind": shorten(name_of_kind(anomaly.kind)),
                 "at": min(span.at, end),
                 "from": min(span.began, end),
                 "to": min(span.ended, end),

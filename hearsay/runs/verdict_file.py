@@ -29,9 +29,6 @@ from hearsay.checker.verdict import (
 
 SCHEMA_VERSION: Final = 1
 
-UNCOUNTED: Final = Observations(used=1, what="observations (an older Hearsay stored no count)")
-"""A placeholder for the ``Observations`` of a valid verdict in old files, which have no count."""
-
 
 class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One checker's verdict as stored in ``verdict.json``.
@@ -158,16 +155,14 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
 
 def _verdict(path: Path, checked: _Checked) -> Verdict:
     match checked:
-        case _Checked(verdict="valid", used=used, what=what, note=note):
+        case _Checked(verdict="valid", used=used, what=what, note=note) if used > 0:
             observed = Observations(
                 used=used, what=what, left_out=checked.left_out, allowed=checked.allowed
             )
-            return Valid(
-                observed if used > 0 else UNCOUNTED, note, checked.invariants, checked.holds
-            )
+            return Valid(observed, note, checked.invariants, checked.holds)
         case _Checked(verdict="invalid", anomalies=anomalies, note=note, more=more) if anomalies:
             return Invalid(anomalies, note, more, checked.loss, checked.invariants)
-        case _Checked(verdict="inconclusive" | "unknown", cause=Cause() as cause, detail=detail):
+        case _Checked(verdict="inconclusive", cause=Cause() as cause, detail=detail):
             return Inconclusive(cause, detail)
         case _:
             raise BadInput(

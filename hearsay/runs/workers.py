@@ -44,7 +44,7 @@ class Pool(Generic[Item, Result]):
         work: Callable[[Item], Result],
         jobs: int,
         *,
-        lost: Callable[[Item, str], Result] | None = None,
+        lost: Callable[[Item, WorkerEnded], Result] | None = None,
         seconds_max: float = math.inf,
         meanwhile: Callable[[], None] = lambda: None,
         has_room: Callable[[int], bool] = lambda _: True,
@@ -52,7 +52,7 @@ class Pool(Generic[Item, Result]):
         """Start the processes.
 
         Args:
-            lost: Called with (work item, reason) if a process dies; returns a substitute result. A
+            lost: Called with (work item, error) if a process dies; returns a substitute result. A
                 new process then takes over.  If it is given, a process is forked even if ``jobs``
                 is 1.
             seconds_max: A process that takes longer for one item is killed.
@@ -119,7 +119,7 @@ class Pool(Generic[Item, Result]):
             if self._lost is None:
                 raise
             assert worker.item is not None
-            return worker.item, self._lost(worker.item, str(ended))
+            return worker.item, self._lost(worker.item, ended)
 
     def _replace_if_ended(self, worker: _Worker[Item, Result]) -> None:
         if worker.ended:
@@ -132,6 +132,13 @@ class Pool(Generic[Item, Result]):
 
 class WorkerEnded(EnvironmentFailure):
     """A worker process died, or was killed because it took too long."""
+
+    def __init__(self, how: str, item: str) -> None:
+        super().__init__(how, item)  # So that it can be pickled.
+        self.how, self._item = how, item
+
+    def __str__(self) -> str:
+        return f"{self.how}, while doing {self._item}"
 
 
 class _Worker(Generic[Item, Result]):
@@ -179,7 +186,7 @@ class _Worker(Generic[Item, Result]):
             why = f"killed after {self._seconds_max:g} s"
             if not self._too_late():
                 why = f"died (status {status})"
-            raise WorkerEnded(f"worker {why}, while doing {self.item}") from ended
+            raise WorkerEnded(f"worker {why}", str(self.item)) from ended
         if error is not None:
             raise error
         assert self.item is not None

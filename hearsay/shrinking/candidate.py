@@ -10,8 +10,9 @@ from msgspec import structs
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.fault import Fault, Halves, Isolate, OneWay, Pause, Shun
-from hearsay.nemesis.faults.network import LeaderSide, Partition
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Halves, Isolate, LeaderSide, OneWay, Partition, Shun
+from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.shrinking.simpler_steps import certain, retarget, simpler_faults, without_triggers

@@ -11,7 +11,7 @@ from hearsay.base.names import MS, Nanos
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.signatures import by_signature, signatures
 from hearsay.checker.verdict import Verdict
-from hearsay.histories.cluster.event import MAIN_PHASE, Event, FaultBegan, Invoked, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
 from hearsay.histories.op import FOREVER
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import read_verdicts
@@ -65,4 +65,4 @@ def symptom_of(
 def start_of(events: Sequence[Event]) -> int:
     """Return the journal's time for the schedule's 0: in a live run, when the nodes are ready."""
     notes = (event for event in events if isinstance(event, Note))
-    return next((note.time for note in notes if note.text == MAIN_PHASE), 0)
+    return next((note.time for note in notes if note.topic == "main-phase"), 0)

@@ -10,26 +10,13 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import (
-    BumpClock,
-    CrashAt,
-    DriftClock,
-    Fault,
-    Halves,
-    Isolate,
-    Kill,
-    LosePower,
-    LossyLinks,
-    OneWay,
-    RemoveNode,
-    ReplaceNode,
-    SkewClock,
-    SlowDisk,
-    SlowLinks,
-    StrobeClock,
-    TearLog,
-)
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
 from hearsay.nemesis.faults.damage import DamageFault
+from hearsay.nemesis.faults.disk import LosePower, SlowDisk, TearLog
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.network import Halves, Isolate, LossyLinks, OneWay, SlowLinks
+from hearsay.nemesis.faults.process import CrashAt, Kill
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Named, Target
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from msgspec import UNSET, Struct, UnsetType
 
@@ -102,7 +102,8 @@ class NodeDied(
     """A node's process ended although the harness did not end it.
 
     ``last_lines`` are the last lines of the node's log. An ``excuse`` says why Hearsay itself may
-    have caused the death.
+    have caused the death. If a real process ended by itself, ``exit_status`` is its exit code, or
+    the name of the signal that killed it.
     """
 
     time: Nanos
@@ -110,6 +111,7 @@ class NodeDied(
     status: str
     last_lines: tuple[str, ...]
     excuse: str = ""
+    exit_status: int | str | None = None
 
 
 class LogAlarm(
@@ -147,8 +149,8 @@ class Settled(
     ``settled`` is true if there is one leader, and every node has the same log, committed and
     applied. ``detail`` describes that state, or says how the nodes fell short of it. ``waits`` says
     which nodes waited for others at that time. ``last_reads_from`` is when the clients began their
-    final reads; older journals lack it if time ran out during these reads. An ``excuse`` says why
-    Hearsay itself may have kept the cluster from settling.
+    final reads, if they did. An ``excuse`` says why Hearsay itself may have kept the cluster from
+    settling.
     """
 
     time: Nanos
@@ -164,8 +166,8 @@ class Settled(
         return f"settled: {self.detail}" if self.settled else f"not settled: {self.detail}"
 
 
-MAIN_PHASE: Final = "main phase"
-"""The words that begin the two notes at the start and at the end of a run's main phase."""
+Topic: TypeAlias = Literal["", "main-phase", "polls"]
+"""What a note of a live run marks: the start or the end of the main phase, or missing polls."""
 
 
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omit_defaults=True):
@@ -179,6 +181,7 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omi
     text: str
     fault: int | None = None
     stalled_ns: int = 0
+    topic: Topic = ""
 
     @property
     def words(self) -> str:

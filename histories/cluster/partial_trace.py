@@ -1,14 +1,13 @@
 """The lines of a *partial trace*: a node writes as few kinds of events and fields as it likes.
 
 The kinds and their fields are those of ``hearsay.histories.cluster.trace``.  ``trace.schema.json``
-beside this file is what ``schema`` returns.
+beside this file is their JSON Schema; a test makes it from these types.
 """
 
 from __future__ import annotations
 
-from collections import ChainMap
 from dataclasses import dataclass
-from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
+from typing import Annotated, Final, TypeAlias, get_args
 
 import msgspec
 from msgspec import Meta, Struct
@@ -111,31 +110,3 @@ def event_of(step: PartialEvent) -> NodeEvent | None:
         return msgspec.convert(blank | given | hidden | {"at": int(step.at)}, kind)
     except msgspec.ValidationError:
         return None
-
-
-def schema() -> dict[str, Any]:
-    """Return the JSON Schema of one line."""
-    types = get_type_hints(PartialEvent, include_extras=True)
-
-    def of_field(name: str, kind: str) -> dict[str, Any]:
-        choices = msgspec.json.schema(types[name])["anyOf"]
-        names = {choice["type"] for choice in choices}
-        allowed = sorted(names - {"null"} if name in required_fields(kind) else names)
-        return dict(ChainMap(*choices)) | {"type": allowed}
-
-    return {
-        "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": "One line of a node's trace",
-        "oneOf": [
-            {
-                "title": kind,
-                "description": " ".join((event.__doc__ or "").partition("\n\n")[0].split()),
-                "type": "object",
-                "properties": {"type": {"const": kind}}
-                | {name: of_field(name, kind) for name in event.__struct_fields__},
-                "required": ["type", *required_fields(kind)],
-                "additionalProperties": False,
-            }
-            for kind, event in KINDS.items()
-        ],
-    }

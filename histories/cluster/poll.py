@@ -23,8 +23,6 @@ _LEADING: Final = frozenset({LEADER, "leading", "primary", "master"})
 _ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
 """What enumerations put before a role: "Role.LEADER", "StateLeader", "RAFT_STATE_LEADER"."""
 
-UNANSWERED: Final = "polls are missing"
-"""The words that begin a journal's note about a method that gave no answers."""
 
 if TYPE_CHECKING:
     Digest: TypeAlias = int | str | bytes

@@ -20,8 +20,9 @@ from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.named_files import NamedFiles
 from hearsay.nemesis.disks.power.supply import PowerSupply, fail_together
 from hearsay.nemesis.effects import Corruption, Evidence, Moment, Tearing, together
-from hearsay.nemesis.fault import CrashAt, Fault, LosePower, TearLog
-from hearsay.nemesis.faults.disk import DiskConditionFault
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.disk import DiskConditionFault, LosePower, TearLog
+from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.machine import DiskCondition, FailingSync
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.node import Node

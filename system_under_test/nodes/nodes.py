@@ -61,8 +61,8 @@ LONE_START_MAX_S: Final = 5.0
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
-DeathWatch: TypeAlias = Callable[[str, str, tuple[str, ...]], None]
-"""A callback for a node's death: its name, its cause ("was killed by SIGSEGV"), its last lines."""
+DeathWatch: TypeAlias = Callable[[str, str, tuple[str, ...], int | str | None], None]
+"""A callback for a node's death; it gets the node, the cause in words, last lines, exit status."""
 
 
 class State(Enum):
@@ -498,7 +498,8 @@ class Nodes:
             if isinstance(failure, NotReady) and self._members[node].process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
             if self.on_death is not None:
-                self.on_death(node, f"did not start again: {problem}", lines)
+                cause = f"did not start again: {problem}"
+                self.on_death(node, cause, lines, failure.exit_status)
             raise self._failure(node, problem, lines) from failure
 
     async def launch(self, node: NodeId) -> None:
@@ -573,7 +574,7 @@ class Nodes:
         elif self.is_by_design(death):
             self.restart(node)
         else:
-            self.on_death(node, death.cause, death.last_log_lines)
+            self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
 
     def is_by_design(self, death: Death) -> bool:
         farewell = "\n".join(death.last_log_lines)

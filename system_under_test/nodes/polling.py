@@ -17,7 +17,6 @@ from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
 from hearsay.histories.cluster.poll import (
     LEADER,
-    UNANSWERED,
     LogEntry,
     LogPoll,
     NodePoll,
@@ -179,10 +178,10 @@ class Polling:
                 if method == name and len(calls) >= HANGING_MAX
             ]
             if name in self._silence:
-                yield f"{UNANSWERED}: {name}() never answered ({place}): {self._silence[name]}"
+                yield f"polls are missing: {name}() never answered ({place}): {self._silence[name]}"
             elif stuck:
                 yield (
-                    f"{UNANSWERED}: {name}() hangs for {', '.join(stuck)} ({place}); give its"
+                    f"polls are missing: {name}() hangs for {', '.join(stuck)} ({place}); give its"
                     " requests a time limit"
                 )
 

@@ -42,6 +42,11 @@ class Death:
     def cause(self) -> str:
         return self.offence or describe(self.status)
 
+    @property
+    def exit_status(self) -> int | str | None:
+        """Return the exit code or the signal's name; ``None`` if we ended it for an offence."""
+        return None if self.offence else _code_or_signal(self.status)
+
     def __str__(self) -> str:
         return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
 
@@ -257,7 +262,9 @@ class ChildProcess:
                     raise NotReady(late, self._last_log_lines()) from error
         if not line:
             status = await process.wait()
-            raise self._failed(self._offence or describe(status))
+            if self._offence:
+                raise self._failed(self._offence)
+            raise self._failed(describe(status), _code_or_signal(status))
         said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
         return said
 
@@ -271,8 +278,8 @@ class ChildProcess:
         if self._watch is not None:
             await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
 
-    def _failed(self, problem: str) -> ProcessFailed:
-        return ProcessFailed(f"{self.name} {problem}", self._last_log_lines())
+    def _failed(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
+        return ProcessFailed(f"{self.name} {problem}", self._last_log_lines(), exit_status)
 
     def _last_log_lines(self) -> tuple[str, ...]:
         if not self._log.exists():
@@ -288,4 +295,8 @@ def describe(status: int) -> str:
     """Describe an exit status in words; as in ``subprocess``, a negative status is a signal."""
     if status >= 0:
         return f"ended with exit code {status}"
-    return f"was killed by {signal.Signals(-status).name}"
+    return f"was killed by {_code_or_signal(status)}"
+
+
+def _code_or_signal(status: int) -> int | str:
+    return status if status >= 0 else signal.Signals(-status).name

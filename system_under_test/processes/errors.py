@@ -21,8 +21,14 @@ class LiveError(Exception):
 class ProcessFailed(LiveError):
     """A child process failed: for example, it ended early or did not react to a signal."""
 
-    def __init__(self, problem: str, last_log_lines: tuple[str, ...] = ()) -> None:
-        super().__init__(problem, last_log_lines)
+    def __init__(
+        self,
+        problem: str,
+        last_log_lines: tuple[str, ...] = (),
+        exit_status: int | str | None = None,
+    ) -> None:
+        super().__init__(problem, last_log_lines, exit_status)
+        self.exit_status = exit_status
         self.problem = problem
         self.last_log_lines = last_log_lines
 

@@ -110,7 +110,7 @@ def test_many_anomalies_of_one_symptom_do_not_crowd_out_another() -> None:
     assert signatures({"it": verdict}) == ("it: a: x", "it: a: y")
 
 
-EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
+EXITS, SEGV = 1, "SIGSEGV"
 
 
 @pytest.mark.parametrize(
@@ -118,7 +118,7 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
     [
         (EXITS, "Traceback:\n  File x\nKeyError: 'k17'", "exit code 1: KeyError: '#'"),
         (EXITS, "served k1\n/tmp/run/n0/log is damaged\n", "exit code 1: # is damaged"),
-        (f"did not start again: n2 {EXITS}", "  hello\n  no log", "exit code 1: no log"),
+        (EXITS, "  hello\n  no log", "exit code 1: no log"),
         (EXITS, "Dec 27 06:01:02.5 FATAL no term 7\nbye", "exit code 1: # FATAL no term #"),
         (
             EXITS,
@@ -131,7 +131,7 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
             "exit code 1: no quorum",
         ),
         (
-            "ended with exit code 2",
+            2,
             "panic: hole at 12\n\ngoroutine 7 [running]:\nmain.(*Log).get(0xc01)\n\t/a.go:3",
             "exit code 2: panic: hole at #",
         ),
@@ -148,15 +148,17 @@ EXITS, SEGV = "ended with exit code 1", "was killed by SIGSEGV"
         ),
         (EXITS, "OSError: survived\nError: no log", "exit code 1: Error: no log"),
         (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),
-        ("was killed by SIGABRT", "double free", "SIGABRT: double free"),
+        ("SIGABRT", "double free", "SIGABRT: double free"),
         (SEGV, "compacting", "SIGSEGV"),
-        ("did not start again: n1 was not ready", "x", "did not start again: # was not ready"),
+        (None, "x", "did not start again: # was not ready"),
     ],
 )
 def test_a_crash_is_known_by_its_exit_status_and_fatal_line(
-    status: str, log: str, symptom: str
+    status: int | str | None, log: str, symptom: str
 ) -> None:
-    death = NodeDied(time=Nanos(1), node="n0", status=status, last_lines=tuple(log.splitlines()))
+    words = "did not start again: n1 was not ready" if status is None else "ended somehow"
+    lines = tuple(log.splitlines())
+    death = NodeDied(time=Nanos(1), node="n0", status=words, last_lines=lines, exit_status=status)
     assert signatures({"it": check_liveness([death], {})}) == (f"it: unexpected death: {symptom}",)
 
 
@@ -171,7 +173,7 @@ def test_a_log_alarm_is_known_by_its_line_without_numbers() -> None:
 
 def test_an_anomaly_does_not_hide_a_doubt_of_the_same_checker() -> None:
     alarm = LogAlarm(time=Nanos(1), node="n0", line="WARN", pattern="WARN")
-    death = NodeDied(time=Nanos(2), node="n0", status=EXITS, last_lines=(), excuse="we did it")
+    death = NodeDied(time=Nanos(2), node="n0", status="ended", last_lines=(), excuse="we did it")
     verdict = check_liveness([alarm, death], {})
     assert isinstance(verdict, Invalid)
     assert verdict.undecided == check_liveness([death], {})

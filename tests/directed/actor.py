@@ -12,8 +12,8 @@ from msgspec import structs
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster import trace
-from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.describe import entry as describe_entry
 from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Heartbeat,
@@ -32,6 +32,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
+from tests.system_under_test.gossip_raft import describe
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (
@@ -166,7 +167,7 @@ class Actor:
         for event in events:
             if isinstance(event, trace.Applied) and self._reaches("apply"):
                 held = [entry for entry in self.host.node.log if entry.index == event.index]
-                what = describe.entry(held[0]) if held else f"{event.term}/{event.index}"
+                what = describe_entry(held[0]) if held else f"{event.term}/{event.index}"
                 self.world.say(f"  applied {what}")
 
     def load(self) -> DurableState:

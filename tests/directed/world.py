@@ -48,8 +48,10 @@ from dataclasses import dataclass, fields, replace
 from typing import Final
 
 from hearsay.base.names import MS, Nanos, NodeId
-from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.describe import entry as describe_entry
+from hearsay.system_under_test.gossip_raft.core.describe import membership as describe_membership
+from hearsay.system_under_test.gossip_raft.core.describe import status as describe_status
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -86,6 +88,7 @@ from tests.directed.transcript import (
     Stanza,
     TranscriptError,
 )
+from tests.system_under_test.gossip_raft import describe
 
 DELIVERIES_MAX: Final = 2_000
 """After this many deliveries, ``stabilize`` assumes that the messages will never stop."""
@@ -484,13 +487,13 @@ class DirectedWorld:
                 continue
             node = actor.host.node
             commit = node.status.commit.index
-            held = [describe.entry(entry) for entry in node.log if entry.index <= commit]
-            rest = [describe.entry(entry) for entry in node.log if entry.index > commit]
+            held = [describe_entry(entry) for entry in node.log if entry.index <= commit]
+            rest = [describe_entry(entry) for entry in node.log if entry.index > commit]
             self._lines.append(f"{actor.node} {', '.join(held)} | {', '.join(rest)}".rstrip())
 
     def _do_status(self, words: list[str]) -> None:
         for actor in self._named(words):
-            status = "down" if actor.host is None else describe.status(actor.host.node.status)
+            status = "down" if actor.host is None else describe_status(actor.host.node.status)
             self._lines.append(f"{actor.node} {status}")
 
     def _do_suspects(self, words: list[str]) -> None:
@@ -502,7 +505,7 @@ class DirectedWorld:
     def _do_members(self, words: list[str]) -> None:
         for actor in self._named(words):
             if actor.host is not None:
-                members = describe.membership(actor.host.node.membership)
+                members = describe_membership(actor.host.node.membership)
                 self._lines.append(f"{actor.node} {members}")
 
     def _do_gossip(self, words: list[str]) -> None:

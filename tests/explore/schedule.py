@@ -14,7 +14,6 @@ from typing import Final, assert_never
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
-from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
 from hearsay.system_under_test.gossip_raft.core.state import Role
 from tests.directed.actor import Actor
@@ -24,6 +23,7 @@ from tests.explore.invariants import broken_invariant
 from tests.explore.macro_step import MacroStep, Opening
 from tests.explore.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
 from tests.explore.rest import log_of, name_of, number_of
+from tests.system_under_test.gossip_raft import describe
 
 _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
 _OPENINGS: Final = {opening.value: opening for opening in Opening}

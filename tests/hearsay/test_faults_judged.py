@@ -12,11 +12,14 @@ from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
-from hearsay.nemesis.fault import CrashAt, Fault, Isolate, Kill
-from hearsay.nemesis.schedule import Timed, arrange
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.process import CrashAt, Kill
+from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from tests.fault_strategies import arrange
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)

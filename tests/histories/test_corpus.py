@@ -18,9 +18,9 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.notation import print_history
 from hearsay.histories.op import FOREVER
 from hearsay.histories.values import freeze
+from tests.ops import print_history
 
 CORPUS: Final = Path(__file__).parents[2] / "histories" / "corpus"
 FILES: Final = sorted(CORPUS.glob("*linearizable/*/*.*"))

@@ -14,9 +14,9 @@ from hearsay.histories.notation import (
     describe_value,
     event_number,
     parse_history,
-    print_history,
 )
 from hearsay.histories.op import replace_fields
+from tests.ops import print_history
 
 EVERYTHING = """\
 process 0: write k7 1: ok  [1000000 ns, 4000000 ns]

@@ -13,9 +13,10 @@ from hypothesis import strategies as st
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from tests.checker.oracle import is_linearizable
 from tests.histories.strategies import KINDS, calls, histories, linearizable_histories, outcomes
+from tests.ops import print_history
 
 MODEL = CasRegister()
 REGISTER = calls("register", st.just("k0"))

@@ -10,22 +10,16 @@ from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import (
-    Bridge,
-    Fault,
-    Isolate,
-    Kill,
-    MajoritiesRing,
-    OneWay,
-    Pause,
-    RemoveNode,
-)
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode
+from hearsay.nemesis.faults.network import Bridge, Isolate, MajoritiesRing, OneWay
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.fitting import check_fits, misfit
 from hearsay.nemesis.inject import inject
 from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.schedule import Timed, arrange
-from hearsay.nemesis.strategies import faults
+from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named
+from tests.fault_strategies import arrange, faults
 from tests.nemesis.fake_system import FakeSystem, node_names
 
 N9 = Named((NodeId("n0"), NodeId("n9")))

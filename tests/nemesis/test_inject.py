@@ -8,33 +8,27 @@ from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.effects import CLIENTS, Evidence, Link
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode
-from hearsay.nemesis.fault import (
+from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
+from hearsay.nemesis.faults.network import (
     Bridge,
-    Fault,
+    DropReplies,
+    DuplicateCalls,
     FlappingPrimary,
+    HalfOpenConnections,
     Halves,
-    HealAll,
     Isolate,
-    Kill,
     LeaderSide,
     LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
-    Pause,
-    RemoveNode,
     ResetConnections,
     Shun,
     Sieve,
     SlowLinks,
-    TransferLeadership,
-    kind_of,
 )
-from hearsay.nemesis.faults.network import (
-    DropReplies,
-    DuplicateCalls,
-    HalfOpenConnections,
-)
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.links.conditions import (
     Condition,

@@ -7,7 +7,10 @@ import random
 import pytest
 
 from hearsay.nemesis.errors import NobodyToHit
-from hearsay.nemesis.fault import Fault, Isolate, Kill, Pause, RemoveNode
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode
+from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import Injected, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named

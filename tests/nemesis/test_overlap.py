@@ -18,19 +18,11 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.seeds import derive
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.errors import NemesisError
-from hearsay.nemesis.fault import (
-    CrashAt,
-    DriftClock,
-    FailSync,
-    FillDisk,
-    Kill,
-    LosePower,
-    Pause,
-    RemoveNode,
-    SlowDisk,
-    Terminate,
-)
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.clock import DriftClock
+from hearsay.nemesis.faults.disk import FailSync, FillDisk, LosePower, SlowDisk
+from hearsay.nemesis.faults.membership import RemoveNode
+from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import Named

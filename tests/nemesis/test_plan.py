@@ -11,7 +11,9 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.base.old_names import OLD_FAULTS
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
-from hearsay.nemesis.fault import HealAll, Isolate, Kill, MajoritiesRing, Pause, Terminate, kind_of
+from hearsay.nemesis.fault import HealAll, kind_of
+from hearsay.nemesis.faults.network import Isolate, MajoritiesRing
+from hearsay.nemesis.faults.process import Kill, Pause, Terminate
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named

@@ -5,24 +5,21 @@ from hypothesis import given
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import (
+from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.network import (
     Bridge,
-    Fault,
     Halves,
-    HealAll,
     Isolate,
-    Kill,
     LeaderSide,
     MajoritiesRing,
     OneWay,
-    Pause,
     ResetConnections,
     SlowLinks,
-    kind_of,
 )
-from hearsay.nemesis.schedule import Schedule, Timed, arrange, decode, encode
-from hearsay.nemesis.strategies import schedules
+from hearsay.nemesis.faults.process import Kill, Pause
+from hearsay.nemesis.schedule import Schedule, Timed, decode, encode
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
+from tests.fault_strategies import arrange, schedules
 from tests.nemesis.fake_system import node_names
 
 EVERY_FAULT: tuple[Fault, ...] = (

@@ -12,8 +12,10 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule, NobodyToHit
-from hearsay.nemesis.fault import Kill, LosePower, kind_of
+from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.base import Scene
+from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.plan import plan

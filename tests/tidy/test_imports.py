@@ -68,11 +68,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     f"{LAB}.cluster.calls": {SYSTEM, PROTOS, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
-    | {"rich", "typer", "tests"},
+    | {"rich", "typer"},
 }
-# Hypothesis strategies are public, but code that runs without Hypothesis must not import them.
-STRATEGIES = f"{NEMESIS}.strategies"
-MAY_IMPORT[STRATEGIES] = {BASE, NEMESIS, "hypothesis"}
 
 PURE_STANDARD_LIBRARY = {
     *("__future__", "abc", "array", "bisect", "collections", "contextlib", "copy"),
@@ -127,8 +124,6 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     for line, target in imports(found):
         if target.startswith("."):
             yield f"{line}: relative import of {target}"
-        elif module != STRATEGIES and _under(target, STRATEGIES):
-            yield f"{line}: {target} needs Hypothesis, {module} must not"
         elif target == "hearsay" and allowed >= PUBLIC:
             continue
         elif _is_pure(module) and _under(target, BASE) and not _is_pure(target):
@@ -252,11 +247,8 @@ def test_nobody_imports_the_simulated_world_from_the_live_one() -> None:
     assert list(_violations(f"{RUNTIME}.clock", ast.walk(planted))) != []
 
 
-def test_nothing_needs_hypothesis_but_the_strategies() -> None:
-    planted = ast.parse("from hearsay.nemesis import strategies\nfrom hypothesis import given")
+def test_nothing_needs_hypothesis() -> None:
+    planted = ast.parse("from hypothesis import given")
     assert list(_violations("hearsay.lab.exploration.swarm", ast.walk(planted))) == [
-        "1: hearsay.nemesis.strategies needs Hypothesis, hearsay.lab.exploration.swarm must not",
-        "2: hearsay may not import hypothesis.given",
+        "1: hearsay may not import hypothesis.given",
     ]
-    allowed = ast.walk(ast.parse("import hypothesis"))
-    assert list(_violations("hearsay.nemesis.strategies", allowed)) == []

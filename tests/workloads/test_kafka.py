@@ -31,9 +31,10 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.formats.exported import export
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.workloads.catalogue import workload
+from tests.ops import print_history
 from tests.workloads.generators.simulation import history_of, simulate
 
 KAFKA = workload("kafka", {"offsets": "committed", "ops-per-key": 40})

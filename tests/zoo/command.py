@@ -25,7 +25,6 @@ from hearsay.lab.cli.shrink import judging
 from hearsay.lab.exploration.explorers import as_drawn, explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
-    read_steps,
     shrink_to_regression,
     write_regression,
 )
@@ -230,3 +229,8 @@ def _plain(row: HuntSummary, directed: bool | None) -> dict[str, object]:
         "found": row.found,
         "hunts": [replace(one, plan=None) for one in row.hunts],
     }
+
+
+def read_steps(directory: Path) -> dict[str, int]:
+    """Return the number of steps of each regression test in ``directory``, by the file's stem."""
+    return {path.stem: read_regression(path).steps for path in sorted(directory.glob("*.json"))}

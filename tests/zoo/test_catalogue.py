@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.shrinking.regression import read_steps
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.golden_files import GoldenFiles
-from tests.zoo.command import SHRUNK
+from tests.zoo.command import SHRUNK, read_steps
 from tests.zoo.live_bug_hunt import why_not_live
 from tests.zoo.page import ELSEWHERE, MISSED, Hunted, zoo_page
 

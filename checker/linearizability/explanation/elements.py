@@ -25,8 +25,6 @@ from hearsay.histories.op import Op, answer_of
 from hearsay.histories.quantities import how_often
 from hearsay.histories.values import identity, same
 
-REPEATED: Final = "Duplicate element"
-"""The name of the anomaly in which a read shows an element more often than it was appended."""
 _READS_FOR_A_HOLE: Final = 3
 
 
@@ -214,7 +212,7 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
             if not is_set:
                 brief += f", but it was appended only {how_often(len(added))}"
             sentence = f"{brief}: the {whole} was {abridge(seen, [name])}"
-            return Explanation(symptoms.DUPLICATE, sentence, REPEATED, brief), added
+            return Explanation(symptoms.DUPLICATE, sentence, "Duplicate element", brief), added
     return None
 
 

@@ -100,11 +100,6 @@ class Rows:
         """Return the ops at ``positions``; ``starts`` must give each key's first row among them."""
         return replace(self._taken(positions), row=self.row[positions], starts=starts)
 
-    def part(self, key: int) -> Rows:
-        """Return the operations on one key, given by its number."""
-        low, high = self.span(key)
-        return self.only(np.arange(low, high), np.array([0, high - low]))
-
     def kinds(self, *names: str) -> Int64s:
         """Return, for each row, the index in ``names`` of its function; -1 if it is not listed."""
         table = np.full(len(FUNCTIONS), -1, dtype=np.int64)

@@ -47,7 +47,7 @@ def check_several(
             result = json.loads(text[text.rfind("\n{") + 1 :]) if as_json else {}
         except Exception as error:  # noqa: BLE001  It gets its exit code; the others are checked.
             line, code = explain_failure(error)
-            problem = line.removeprefix("hearsay: ").removeprefix(f"{name}: ")
+            problem = line.removeprefix(f"{name}: ")
             said = "the same error" if problem in errors and problem.startswith("--") else problem
             print_error(f"hearsay: {name}: {said}")
             errors.add(problem)

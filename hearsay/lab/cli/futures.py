@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.operating_system import cores
-from hearsay.checker.anomalies import headline_of
+from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal
@@ -112,7 +112,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
 def _finding(verdict: Verdict) -> str:
     if not isinstance(verdict, Invalid):
         return ""
-    return headline_of(verdict.anomalies[0]).label.removeprefix("breaks: ")
+    return name_of_kind(verdict.anomalies[0].kind)
 
 
 def _summary(until_s: float, futures: Sequence[_Future]) -> str:

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from hearsay.checker.linearizability.explanation.elements import REPEATED
 from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Append, Failed, Ok
 from hearsay.histories.cluster.trace import (
@@ -48,10 +48,7 @@ class _State:
 
     applied: int
     role: str
-
-    @property
-    def may_lead(self) -> bool:
-        return not self.role.startswith("a ")
+    may_lead: bool = True
 
 
 class TraceDiagnoser:
@@ -207,7 +204,7 @@ class TraceDiagnoser:
         Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
         """
         added = [entry for entry in entries if isinstance(entry.op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
+        if anomaly.symptom != DUPLICATE or len(added) != 1:
             return NOTHING
         entry, trace = added[0], self._traces[added[0].node]
         # Copies of one request have the same digest, wherever they stand in the log.
@@ -234,7 +231,7 @@ class TraceDiagnoser:
         Return ``NOTHING`` if the traces do not show this.
         """
         added = [op for op in ops if isinstance(op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
+        if anomaly.symptom != DUPLICATE or len(added) != 1 or self._around.shifted:
             return NOTHING
         clients = {each.client for sent in self._attempts.values() for each in sent}
         for asked, again in pairwise(self._attempts.get(added[0].index, ())):
@@ -258,7 +255,7 @@ class TraceDiagnoser:
     def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
         """Explain a duplicate list element by a client's retry; "" if there was no retry."""
         added = [op for op in ops if isinstance(op.call, Append)]
-        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
+        if anomaly.symptom != DUPLICATE or len(added) != 1:
             return ""
         sent = self._attempts.get(added[0].index, ())
         if len(sent) < 2:
@@ -312,7 +309,7 @@ class TraceDiagnoser:
                 case _:
                     pass
         if role != "leader":
-            return _State(applied, f"a {role.replace('_', '-')}")
+            return _State(applied, f"a {role.replace('_', '-')}", may_lead=False)
         newest = self._around.leader(asked.departed)
         if newest is None or newest.term <= term:
             return _State(applied, f"the leader of term {term}")

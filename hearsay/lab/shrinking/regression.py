@@ -154,11 +154,6 @@ def read_regression(path: Path) -> Regression:
     return read_json(path, Regression, SCHEMA_VERSION)
 
 
-def read_steps(directory: Path) -> dict[str, int]:
-    """Return the number of steps of each regression test in ``directory``, by the file's stem."""
-    return {path.stem: read_regression(path).steps for path in sorted(directory.glob("*.json"))}
-
-
 def pytest_file(regression: Regression, data: str) -> str:
     """Return the source of a pytest module for ``regression``.
 

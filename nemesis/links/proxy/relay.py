@@ -72,7 +72,6 @@ class _Call:
     call is duplicated, none if it is dropped. ``reply`` is the outgoing stream to the client.
     """
 
-    method: str
     reply: Outflow
     inflow: Inflow
     requests: list[Outflow] = field(default_factory=list)
@@ -287,7 +286,7 @@ class ConnectionRelay:
 
     def _open(self, stream: int, method: str) -> _Call:
         reply, inflow = Outflow(self._client, stream), Inflow(self._client, stream)
-        call = self._calls[stream] = _Call(method, reply, inflow)
+        call = self._calls[stream] = _Call(reply, inflow)
         if self._multiplexed is not None and self._multiplexed.carries(method):
             call.multiplexed = _Shared()
             self._send(stream, call)

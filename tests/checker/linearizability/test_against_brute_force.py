@@ -14,7 +14,6 @@ from hearsay.checker.linearizability.search.search import SearchCounterexample, 
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Failed, Ok, Value
 from hearsay.histories.history import History
-from hearsay.histories.notation import print_history
 from hearsay.histories.op import Op
 from hearsay.histories.values import identity
 from tests.checker.oracle import is_linearizable, is_linearization
@@ -24,6 +23,7 @@ from tests.checker.random_histories import (
     nonsense_history,
     spoiled_history,
 )
+from tests.ops import print_history
 
 MODEL = CasRegister()
 SHAPES = (

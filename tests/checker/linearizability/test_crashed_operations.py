@@ -25,10 +25,9 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Ok, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import print_history
 from hearsay.histories.op import Op, ProcessId, replace_fields
 from tests.checker.oracle import is_linearizable
-from tests.ops import crashed, late_reads
+from tests.ops import crashed, late_reads, print_history
 
 MODEL = CasRegister()
 

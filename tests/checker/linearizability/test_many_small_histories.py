@@ -19,11 +19,12 @@ from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.histories.call import Call, Ok
-from hearsay.histories.notation import describe_call, print_history
+from hearsay.histories.notation import describe_call
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 SHAPES = (
     Shape(ops=4, processes=2, unknown=0.1),

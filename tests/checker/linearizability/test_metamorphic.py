@@ -14,11 +14,11 @@ from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import print_history
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 NAMES = ("cas-register", "set", "queue", "counter", "owned-mutex", "key-value-store")
 SHAPE = Shape(ops=30, processes=4, unknown=0.05)

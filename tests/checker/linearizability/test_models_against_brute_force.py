@@ -18,12 +18,12 @@ from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.look_ahead_in_orders import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.histories.history import History
-from hearsay.histories.notation import print_history
 from hearsay.histories.op import Op
 from tests.checker.oracle import is_linearizable, is_linearization
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 SHAPES = (
     Shape(ops=6),

@@ -14,12 +14,13 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape, correct_history
+from tests.ops import print_history
 
 
 def events_of(history: History) -> list[tuple[Nanos, bool, Op]]:

@@ -21,7 +21,7 @@ from hearsay.checker.linearizability.near_linear.choose import MODELS, dispatch,
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Int64s, to_columns
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from tests.checker.linearizability.witness import verify
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
@@ -33,6 +33,7 @@ from tests.checker.random_objects import (
     shuffled_history,
     spoiled_history,
 )
+from tests.ops import print_history
 
 BATCH: Final = 200
 SHAPES: Final = (

@@ -22,11 +22,12 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 SHAPE = Shape(ops=6, processes=3, unknown=0.15)
 

@@ -20,7 +20,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import CompareAndSet, Failed, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 from tests.checker import verdicts
@@ -31,6 +31,7 @@ from tests.checker.random_histories import (
     nonsense_history,
     spoiled_history,
 )
+from tests.ops import print_history
 
 MODEL = CasRegister()
 

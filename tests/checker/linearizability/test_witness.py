@@ -8,11 +8,11 @@ import pytest
 
 from hearsay.checker.linearizability.check import check, witness
 from hearsay.checker.verdict import Invalid
-from hearsay.histories.notation import print_history
 from tests.checker.linearizability.witness import verify
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 SHAPES = (Shape(ops=8), Shape(ops=20, processes=4), Shape(ops=20, processes=4, unknown=0.0))
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from types import MappingProxyType
 
-from hearsay.checker.raft.chain import chain
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -28,7 +27,7 @@ from hearsay.histories.cluster.trace import (
     Truncated,
     Voted,
 )
-from tests.checker.raft.scripts import Log
+from tests.checker.raft.scripts import Log, chain
 
 SNAPSHOT = "a snapshot equals the replayed log"
 

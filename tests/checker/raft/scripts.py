@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from hearsay.checker.base import Budget
-from hearsay.checker.raft.chain import chain
+from hearsay.checker.raft.chain import EMPTY, link
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
@@ -30,6 +32,14 @@ Log = tuple[tuple[int, int], ...]
 """A (term, digest) for each entry, from index 1 on."""
 
 THREE = ("n0", "n1", "n2")
+
+
+def chain(entries: Iterable[tuple[int, int]]) -> int:
+    """Return the digest of a log, given as (term, entry digest) from index 1 on."""
+    head = EMPTY
+    for term, digest in entries:
+        head = link(head, term, digest)
+    return head
 
 
 def digest_of(index: int, term: int) -> int:

@@ -4,7 +4,8 @@ from hashlib import blake2b
 
 import pytest
 
-from hearsay.checker.raft.chain import EMPTY, OutOfRange, chain, link
+from hearsay.checker.raft.chain import EMPTY, OutOfRange, link
+from tests.checker.raft.scripts import chain
 
 
 def test_the_empty_log_has_digest_zero() -> None:

@@ -21,7 +21,7 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combi
 from hearsay.histories.beginning import objects_of, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge
@@ -29,6 +29,7 @@ from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
+from tests.ops import print_history
 
 
 def serial(*ops: str) -> History:

@@ -32,10 +32,10 @@ def stored(
     ``fails`` gets the second of a call and the number of its node; ``is_made`` gets the second.
     """
     events: list[Event] = [
-        Note(time=Nanos(0), text="main phase"),
+        Note(time=Nanos(0), text="main phase", topic="main-phase"),
         FaultBegan(time=Nanos(5 * SECOND), fault=0, kind="pause", nodes=("n0",), detail=""),
         FaultEnded(time=Nanos(8 * SECOND), fault=0, evidence="", effect=True),
-        Note(time=Nanos(15 * SECOND), text="main phase over; all clients were busy 0% of the time"),
+        Note(time=Nanos(15 * SECOND), text="main phase over", topic="main-phase"),
     ]
     for op, tick in enumerate(tick for tick in range(300) if is_made(tick / 20)):
         time, node = Nanos(tick * SECOND // 20 + 1), tick % concurrency

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import json
+from collections import ChainMap
 from pathlib import Path
+from typing import Any, get_type_hints
 
+import msgspec
 import pytest
 
 import hearsay
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import EVENTS_PER_LOOK
-from hearsay.histories.cluster.partial_trace import schema
+from hearsay.histories.cluster.partial_trace import KINDS, PartialEvent, required_fields
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal import write_trace
 from hearsay.library.check_traces import judge_traces
@@ -128,3 +131,31 @@ def test_the_deadline_cuts_a_check_short_but_keeps_what_it_found(
     write(tmp_path, other, f"{LEADS}\n" * EVENTS_PER_LOOK)
     for budget, code in ((Budget(), in_time), (Budget(deadline=lambda: True), late)):
         assert judge_traces(tmp_path, budget, are_complete=False).exit_code == code
+
+
+def schema() -> dict[str, Any]:
+    """Return the JSON Schema of one line."""
+    types = get_type_hints(PartialEvent, include_extras=True)
+
+    def of_field(name: str, kind: str) -> dict[str, Any]:
+        choices = msgspec.json.schema(types[name])["anyOf"]
+        names = {choice["type"] for choice in choices}
+        allowed = sorted(names - {"null"} if name in required_fields(kind) else names)
+        return dict(ChainMap(*choices)) | {"type": allowed}
+
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "One line of a node's trace",
+        "oneOf": [
+            {
+                "title": kind,
+                "description": " ".join((event.__doc__ or "").partition("\n\n")[0].split()),
+                "type": "object",
+                "properties": {"type": {"const": kind}}
+                | {name: of_field(name, kind) for name in event.__struct_fields__},
+                "required": ["type", *required_fields(kind)],
+                "additionalProperties": False,
+            }
+            for kind, event in KINDS.items()
+        ],
+    }

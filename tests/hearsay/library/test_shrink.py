@@ -28,7 +28,9 @@ from hearsay.library import shrink
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.live.run import Incomplete
 from hearsay.nemesis import schedule as schedules
-from hearsay.nemesis.fault import Fault, FlipBit, LosePower, kind_of
+from hearsay.nemesis.fault import Fault, kind_of
+from hearsay.nemesis.faults.damage import FlipBit
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
 from hearsay.runs.options import RunOptions

@@ -24,7 +24,8 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.fault import HealAll, Kill
+from hearsay.nemesis.fault import HealAll
+from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Leader

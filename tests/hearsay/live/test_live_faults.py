@@ -21,29 +21,19 @@ from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import (
-    BumpClock,
-    CrashAt,
-    DriftClock,
+from hearsay.nemesis.fault import Fault, kind_of
+from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, ZeroBlock
+from hearsay.nemesis.faults.disk import (
     FailSync,
-    Fault,
     FillDisk,
-    FlipBit,
-    Kill,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
-    RemoveNode,
-    ReplaceNode,
-    SkewClock,
     SlowDisk,
-    StrobeClock,
     TearLog,
-    Terminate,
-    TransferLeadership,
-    ZeroBlock,
-    kind_of,
 )
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.machine import SlowToSync
 from hearsay.nemesis.target import All, Follower, Leader, Named
@@ -62,7 +52,7 @@ class Watched:
         self.statuses = raft.control.statuses
         self.system = system
         self.deaths: list[str] = []
-        system.nodes.on_death = lambda node, status, lines: self.deaths.append(
+        system.nodes.on_death = lambda node, status, lines, _: self.deaths.append(
             "\n".join((node, status, *lines))
         )
         self.directory = directory

@@ -78,7 +78,8 @@ def failure_of(folder: Path, system: System, fault: str = "kill") -> tuple[str, 
     with pytest.raises(Exception) as failed:  # noqa: PT011  The caller looks at what it is.
         run(folder, system, fault)
     assert not list(folder.rglob("verdict.json"))
-    return explain_failure(failed.value)
+    line, code = explain_failure(failed.value)
+    return f"hearsay: {line}", code
 
 
 def broken(*_: object, **__: object) -> NoReturn:
@@ -239,7 +240,7 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
 
 
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
-    deaths: list[object] = []
+    deaths: list[tuple[object, ...]] = []
     async with LiveSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
         system.nodes.on_death = lambda *death: deaths.append(death)
         await system.nodes.kill(*system.names)
@@ -248,6 +249,7 @@ async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: 
             await system.nodes.start(*system.names)
     assert "did not start again" in str(deaths)
     assert "my files are broken" in str(deaths)
+    assert [death[-1] for death in deaths] == [1], "the exit code"
 
 
 def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from hearsay.report.bundle import BUILT, digest_of_sources
+from tests.hearsay.report.bundle import BUILT, digest_of_sources
 
 
 def test_the_script_is_built_from_the_modules_as_they_are() -> None:
     first = BUILT.read_text(encoding="ascii").partition("\n")[0]
-    assert first == f"// Built from {digest_of_sources()}", "run python -m hearsay.report.bundle"
+    assert first == f"// Built from {digest_of_sources()}", (
+        "run python -m tests.hearsay.report.bundle"
+    )
 
 
 def test_nothing_in_the_script_ends_its_element_or_names_a_registry() -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict, combine
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import FREE_MIN, RunDirectory, RunStore
-from hearsay.runs.verdict_file import UNCOUNTED, read_verdicts, write_verdicts
+from hearsay.runs.verdict_file import read_verdicts, write_verdicts
 from tests.checker.verdicts import valid
 
 INVALID = Invalid(
@@ -115,13 +115,14 @@ def test_verdicts_survive_the_file(tmp_path: Path, verdict: Verdict) -> None:
     assert combine(read_verdicts(path).values()) == combine([verdict, valid()])
 
 
-def test_a_valid_verdict_of_before_observations_were_counted_is_read(tmp_path: Path) -> None:
+def test_a_valid_verdict_without_observations_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "verdict.json"
     path.write_text(
         '{"schema_version": 1, "verdict": "valid", "sentence": "", '
         '"checkers": [{"checker": "a", "verdict": "valid", "note": "12 keys"}]}'
     )
-    assert read_verdicts(path) == {"a": Valid(UNCOUNTED, "12 keys")}
+    with pytest.raises(BadInput, match="malformed verdict 'valid'"):
+        read_verdicts(path)
 
 
 def test_an_invalid_verdict_without_evidence_is_refused(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.runs.workers import Pool, spread
+from hearsay.runs.workers import Pool, WorkerEnded, spread
 
 
 def square(number: int) -> int:
@@ -36,8 +36,8 @@ def test_a_process_that_ends_by_itself_ends_the_work() -> None:
 def test_a_lost_process_is_replaced_and_its_item_told_of(jobs: int) -> None:
     losses: list[str] = []
 
-    def lost(item: int, why: str) -> int:
-        losses.append(why)
+    def lost(item: int, ended: WorkerEnded) -> int:
+        losses.append(str(ended))
         return -item
 
     with Pool(dies_of_three, jobs, lost=lost) as pool:
@@ -53,8 +53,8 @@ def never_ends_with_one(number: int) -> int:
 
 
 def test_a_process_that_takes_too_long_is_ended_and_the_rest_goes_on() -> None:
-    def lost(item: int, why: str) -> int:
-        return -item if "killed after 0.3 s" in why else -99
+    def lost(item: int, ended: WorkerEnded) -> int:
+        return -item if ended.how == "worker killed after 0.3 s" else -99
 
     with Pool(never_ends_with_one, 1, lost=lost, seconds_max=0.3) as pool:
         assert list(pool.spread(range(3))) == [(0, 0), (1, -1), (2, 2)]

@@ -12,16 +12,11 @@ from msgspec.structs import replace
 from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import (
-    Fault,
-    Halves,
-    Isolate,
-    Kill,
-    LoseDisk,
-    LosePower,
-    LossyLinks,
-    OneWay,
-)
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.damage import LoseDisk
+from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.network import Halves, Isolate, LossyLinks, OneWay
+from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed

@@ -8,7 +8,9 @@ from collections.abc import Callable
 
 import pytest
 
-from hearsay.nemesis.fault import Fault, Isolate, Kill, Pause
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.target import AnyNode, Follower, Leader
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import HOPELESS, MEASUREMENTS, LiveSearch, LiveTrial

@@ -21,16 +21,9 @@ from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.disks import crash_points, disks
-from hearsay.nemesis.fault import (
-    Fault,
-    FillDisk,
-    FlipBit,
-    LoseDisk,
-    RestoreFile,
-    TearLog,
-    TruncateFile,
-    ZeroBlock,
-)
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
+from hearsay.nemesis.faults.disk import FillDisk, TearLog
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.definition import with_settings
@@ -79,7 +72,7 @@ async def sets(
     made = Watched(system, nodes, tmp_path / "nodes", random.Random(1), faults=faults)
     async with made as running:
 
-        def died(node: str, status: str, _: tuple[str, ...]) -> None:
+        def died(node: str, status: str, *_: object) -> None:
             running.deaths += (f"{node} {status}",)
 
         running.nodes.on_death = died

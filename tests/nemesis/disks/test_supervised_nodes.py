@@ -20,7 +20,9 @@ from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import CrashAt, FailSync, Fault, FillDisk, ReadOnlyDisk
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.disk import FailSync, FillDisk, ReadOnlyDisk
+from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.processes.child import ChildProcess

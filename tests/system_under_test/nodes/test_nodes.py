@@ -22,7 +22,7 @@ from hearsay.driver.system_file import with_defaults
 from hearsay.histories.op import ProcessId
 from hearsay.live import system as live_system
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.fault import Kill
+from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
 from hearsay.system_under_test.nodes import nodes

@@ -43,8 +43,8 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_nodes,
 )
 from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
-from hearsay.nemesis.fault import Isolate, Kill, Pause
-from hearsay.nemesis.faults.network import DropReplies
+from hearsay.nemesis.faults.network import DropReplies, Isolate
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed

@@ -10,11 +10,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule, run_state_machine_as_test
 
 from hearsay.base.names import MS
-from hearsay.nemesis.fault import Fault, Isolate
-from hearsay.nemesis.strategies import faults
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from tests.fault_strategies import faults
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
 from tests.system_under_test.gossip_raft.simulation.strategies import world_options
 

@@ -13,7 +13,7 @@ from hearsay import Node
 from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import LosePower
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.machine import FailingSync
 from hearsay.nemesis.supervisor.trial import obstacle

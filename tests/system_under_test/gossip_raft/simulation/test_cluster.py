@@ -9,7 +9,10 @@ from types import MappingProxyType
 import pytest
 
 from hearsay.base.names import SECOND, NodeId
-from hearsay.nemesis.fault import Fault, Isolate, Kill, RemoveNode, TransferLeadership
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
+from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller

@@ -8,28 +8,19 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import (
-    BumpClock,
-    CrashAt,
-    DriftClock,
+from hearsay.nemesis.fault import Fault, kind_of
+from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
+from hearsay.nemesis.faults.disk import (
     FailSync,
-    Fault,
     FillDisk,
-    FlipBit,
-    Kill,
-    LoseDisk,
     LosePower,
-    Pause,
     ReadOnlyDisk,
-    RemoveNode,
-    ReplaceNode,
-    SkewClock,
     SlowDisk,
-    StrobeClock,
     TearLog,
-    Terminate,
-    kind_of,
 )
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, Follower, Leader, Named

@@ -1,4 +1,4 @@
-"""Build ``static/report.js`` from ``script/``: ``python -m hearsay.report.bundle``.
+"""Build ``static/report.js`` from ``script/``: ``python -m tests.hearsay.report.bundle``.
 
 Users of the report need not run this, since the built file is part of the package.  It needs node
 and npm, and installs the packages that ``script/package-lock.json`` pins.
@@ -17,9 +17,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-HERE: Final = Path(__file__).parent
-SCRIPT: Final = HERE / "script"
-BUILT: Final = HERE / "static" / "report.js"
+REPORT: Final = Path(__file__).parents[3] / "hearsay" / "report"
+SCRIPT: Final = REPORT / "script"
+BUILT: Final = REPORT / "static" / "report.js"
 UPLOT: Final = SCRIPT / "node_modules" / "uplot"
 COPIED: Final = {UPLOT / "dist" / "uPlot.min.css": "uPlot.min.css", UPLOT / "LICENSE": "LICENSE"}
 
@@ -36,9 +36,9 @@ def main(arguments: list[str]) -> int:
     if not (npm := shutil.which("npm")):
         sys.stderr.write("bundle: needs npm, which is not on the PATH\n")
         return 2
-    subprocess.run([npm, "ci", "--silent", "--no-audit", "--no-fund"], cwd=SCRIPT, check=True)  # noqa: S603
+    subprocess.run([npm, "ci", "--silent", "--no-audit", "--no-fund"], cwd=SCRIPT, check=True)
     tools = SCRIPT / "node_modules" / ".bin"
-    if subprocess.run([tools / "tsc", "-p", SCRIPT], check=False).returncode:  # noqa: S603
+    if subprocess.run([tools / "tsc", "-p", SCRIPT], check=False).returncode:
         return 1
     with tempfile.TemporaryDirectory() as folder:
         made = Path(folder)
@@ -57,7 +57,7 @@ def main(arguments: list[str]) -> int:
 
 
 def _build(esbuild: Path, target: Path) -> None:
-    subprocess.run(  # noqa: S603
+    subprocess.run(
         [
             esbuild,
             SCRIPT / "main.js",

@@ -1,62 +1,53 @@
 """Hypothesis strategies for targets, faults and schedules.
 
-Every fault that they draw can be injected, but may have no effect. This module needs Hypothesis, a
-development dependency.
+Every fault that they draw can be injected, but may have no effect.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, get_args
 
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis.effects import STEPS
-from hearsay.nemesis.fault import (
-    Bridge,
-    BumpClock,
-    CrashAt,
-    DriftClock,
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
+from hearsay.nemesis.faults.disk import (
     FailSync,
-    Fault,
     FillDisk,
+    LosePower,
+    ReadOnlyDisk,
+    SlowDisk,
+    TearLog,
+)
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.network import (
+    AnyCallFault,
+    Bridge,
+    CloseSlowly,
     FlappingPrimary,
-    FlipBit,
+    HalfOpenConnections,
     Halves,
     Isolate,
-    Kill,
     LeaderSide,
-    LoseDisk,
-    LosePower,
+    LimitConnections,
     LossyLinks,
     MajoritiesRing,
     NonTransitive,
     OneWay,
     PartitionFault,
-    Pause,
-    ReadOnlyDisk,
-    RemoveNode,
-    ReplaceNode,
+    RefuseConnections,
     ResetConnections,
     Shun,
     Sieve,
-    SkewClock,
-    SlowDisk,
     SlowLinks,
-    StrobeClock,
-    TearLog,
-    Terminate,
-    TransferLeadership,
-)
-from hearsay.nemesis.faults.network import (
-    AnyCallFault,
-    CloseSlowly,
-    HalfOpenConnections,
-    LimitConnections,
-    RefuseConnections,
     Throttle,
 )
+from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
@@ -73,7 +64,7 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 from hearsay.nemesis.partition import RING_MIN
-from hearsay.nemesis.schedule import Schedule, Timed, arrange
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -209,3 +200,17 @@ def schedules(
         faults(nodes),
     )
     return arrange(draw(st.lists(timed, max_size=faults_max)), healed_ns)
+
+
+def arrange(steps: Iterable[Timed], healed_ns: int) -> Schedule:
+    """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
+
+    A fault that would last beyond ``healed_ns`` is cut short; one that would begin at or after that
+    time is left out.
+    """
+    kept = [
+        replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
+        for step in sorted(steps, key=lambda step: step.at_ns)
+        if step.at_ns < healed_ns
+    ]
+    return Schedule(steps=(*kept, heal_at(healed_ns)))
