@@ -20,8 +20,10 @@ from hearsay.histories.journal import read_journal
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.effects import Moment
-from hearsay.nemesis.fault import CrashAt, Fault, FlipBit, SkewClock
-from hearsay.nemesis.faults.damage import FileFault
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import SkewClock
+from hearsay.nemesis.faults.damage import FileFault, FlipBit
+from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
