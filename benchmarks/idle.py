@@ -28,7 +28,7 @@ class PlainClient:
     def call(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok((self._registers.get(key),))
+                return Ok(self._registers.get(key))
             case Write(key=key, value=value):
                 self._registers[key] = value
                 return Ok()
@@ -37,7 +37,7 @@ class PlainClient:
                 found = self._registers[key]
                 if found == expected:
                     self._registers[key] = replacement
-                return Ok((found,))
+                return Ok(found)
             case _:
                 raise NotImplementedError(call)
 

@@ -111,7 +111,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
             index=len(ops) + number,
             process=process,
             call=Read("x"),
-            outcome=Ok((number % 2,)),
+            outcome=Ok(number % 2),
             invoked=Nanos(end + 10 * number + 1),
             completed=Nanos(end + 10 * number + 5),
         )
@@ -134,7 +134,7 @@ def _tells(outcome: Outcome) -> bool:
 
 
 def _answer(ops: list[Op], at: int, value: Scalar) -> None:
-    ops[at] = replace(ops[at], outcome=Ok((value,)))
+    ops[at] = replace(ops[at], outcome=Ok(value))
 
 
 def simulate_history(case: Case, rng: random.Random) -> History:

@@ -56,19 +56,19 @@ Taken: TypeAlias = tuple[Call, Ok | Failed, Any]
 def _cas_register(held: Scalar, turn: Turn) -> Taken:
     written, chance = turn.value(), turn.rng.random()
     if chance < 0.4:
-        return Read("x"), Ok((held,)), held
+        return Read("x"), Ok(held), held
     if chance < 0.7:
         return Write("x", written), Ok(), written
     any_value = turn.old_value()
     expected = held if turn.rng.random() < 0.5 else any_value
     after = written if expected == held else held
-    return CompareAndSet("x", expected, written), Ok((held,)), after
+    return CompareAndSet("x", expected, written), Ok(held), after
 
 
 def _text(held: str, turn: Turn) -> Taken:
     piece, chance = f"{turn.value()},", turn.rng.random()
     if chance < 0.5:
-        return Read("x"), Ok((held,)), held
+        return Read("x"), Ok(held), held
     if chance < 0.9 and len(held) < 10 * FULL:
         return Append("x", piece), Ok(), held + piece
     return Write("x", piece), Ok(), piece
@@ -80,27 +80,27 @@ def _set(held: frozenset[int], turn: Turn) -> Taken:
         return Add("x", element), Ok(), held | {element}
     element = turn.old_value()
     if chance < 0.7:
-        return Contains("x", element), Ok((element in held,)), held
-    return Remove("x", element), Ok((element in held,)), held - {element}
+        return Contains("x", element), Ok(element in held), held
+    return Remove("x", element), Ok(element in held), held - {element}
 
 
 def _queue(held: tuple[int, ...], turn: Turn) -> Taken:
     if len(held) < FULL and turn.rng.random() < 0.5:
         element = turn.value()
         return Enqueue("x", element), Ok(), (*held, element)
-    return Dequeue("x"), Ok(held[:1]), held[1:]
+    return Dequeue("x"), Ok(*held[:1]), held[1:]
 
 
 def _stack(held: tuple[int, ...], turn: Turn) -> Taken:
     if len(held) < FULL and turn.rng.random() < 0.5:
         element = turn.value()
         return Enqueue("x", element), Ok(), (*held, element)
-    return Dequeue("x"), Ok(held[-1:]), held[:-1]
+    return Dequeue("x"), Ok(*held[-1:]), held[:-1]
 
 
 def _counter(held: int, turn: Turn) -> Taken:
     if turn.rng.random() < 0.5:
-        return Read("x"), Ok((held,)), held
+        return Read("x"), Ok(held), held
     by = 1 + turn.value() % 5
     return Increment("x", by), Ok(), held + by
 

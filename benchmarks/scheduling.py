@@ -44,7 +44,7 @@ TARGET: Final = 30_000
 
 def answer(call: Call) -> Outcome:
     """Return a canned ok outcome for ``call``, in place of asking a real system."""
-    return Ok() if answers_with(call, 0) else Ok((None,))
+    return Ok() if answers_with(call, 0) else Ok(None)
 
 
 def generate(options: RunOptions, ops: int) -> None:

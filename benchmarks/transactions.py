@@ -160,7 +160,7 @@ def skewed(txns: int, skew: float, reads: float, seed: int = 1) -> History:
             else:
                 held[key] = held.get(key, 0) + 1
                 micro.append(Write(key, held[key]))
-        session.append((Txn("", tuple(micro)), Ok(tuple(answers))))
+        session.append((Txn("", tuple(micro)), Ok(*answers)))
     turns = sorted((turn, at) for at, session in enumerate(made) for turn in range(len(session)))
     return History.of(
         Op(
@@ -283,7 +283,7 @@ def ops_of(columns: TxnColumns) -> Iterator[Op]:
             index=t,
             process=ProcessId(process),
             call=Txn("", micro),
-            outcome=Ok(answers),
+            outcome=Ok(*answers),
             invoked=Nanos(began),
             completed=Nanos(int(columns.completed[t])),
         )

@@ -121,7 +121,7 @@ class Model(Generic[State]):
     def apply(self, state: State, call: Any) -> tuple[State, object] | Inconsistent:
         """Return the state after ``call``, and the answer that the call gets.
 
-        The answer fits the outcome ``Ok((answer,))``, and ``None`` or ``True`` fits ``Ok()``, too.
+        The answer fits the outcome ``Ok(answer)``, and ``None`` or ``True`` fits ``Ok()``, too.
         Lists equal tuples, a set fits a list of its elements in any order, but 1, 1.0 and ``True``
         differ. A ``Txn`` answers a list, with a value for each read.
 

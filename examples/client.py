@@ -20,12 +20,12 @@ class Client:
     def call(self, call):
         match call:
             case Read(key):
-                return Ok((self.ask("get", key),))
+                return Ok(self.ask("get", key))
             case Write(key, value):
                 self.ask("put", key, value)
                 return Ok()
             case CompareAndSet(key, expected, value):
-                return Ok((self.ask("cas", key, expected, value),))
+                return Ok(self.ask("cas", key, expected, value))
         raise NotImplementedError(call)
 
     def close(self):

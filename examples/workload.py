@@ -53,7 +53,7 @@ class Shelves(Workload):
 
 class ShelfClient(Client):
     def call(self, call):
-        return Ok((self.ask(type(call).__name__.lower(), *astuple(call)),))
+        return Ok(self.ask(type(call).__name__.lower(), *astuple(call)))
 
 
 class Store(System):

@@ -108,7 +108,7 @@ def _hard_violation() -> list[Op]:
     The search must backtrack and enlarge its tables, which compiles the kernels that do so.
     """
     writes: list[tuple[Call, Ok]] = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
-    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok((n,))) for n in range(CONCURRENT)]
+    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok(n)) for n in range(CONCURRENT)]
     return [
         Op(
             index=index,
@@ -133,7 +133,7 @@ def _write_skews(*, lists: bool) -> History:
             index=index,
             process=ProcessId(index % 2),
             call=Txn("", (Read(f"x{index}"), (Append if lists else Write)(f"x{index ^ 1}", 1))),
-            outcome=Ok((None,)),
+            outcome=Ok(None),
             invoked=Nanos(index // 2 * 10),
             completed=Nanos(index // 2 * 10 + 5),
         )
@@ -147,7 +147,7 @@ def _fractured_read() -> History:
     Checking it makes numba compile the kernels that search for an order of transactions.
     """
     written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND)]
-    read = Txn("", (Read("x"), Read("y"))), Ok((BLIND // 2, BLIND // 2 + 1))
+    read = Txn("", (Read("x"), Read("y"))), Ok(BLIND // 2, BLIND // 2 + 1)
     return History.of(
         Op(
             index=index,
@@ -170,7 +170,7 @@ def _out_of_order() -> History:
     ops = []
     for index in range(BLIND):
         read, written = (f"k{index % 5}", f"k{index % 7}"), f"k{index % 3}"
-        outcome, held[written] = Ok(tuple(map(held.get, read))), index
+        outcome, held[written] = Ok(*map(held.get, read)), index
         ops.append(
             Op(
                 index=index,

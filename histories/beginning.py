@@ -84,7 +84,7 @@ def _filling(
     """
     if "transfer" in functions:
         # No call pays money into a bank, so a read of all accounts states the balances.
-        yield Txn(store, tuple(map(Read, contents))), Ok(tuple(contents.values()))
+        yield Txn(store, tuple(map(Read, contents))), Ok(*contents.values())
         return
     steps: list[Write | Append | Send] = []
     for key, value in contents.items():
@@ -97,7 +97,7 @@ def _filling(
             yield Increment(key, value), Ok()
         elif "put" in functions:
             held, version = _versioned(key, value)
-            yield from ((Put(key, held, at), Ok((True,))) for at in range(version))
+            yield from ((Put(key, held, at), Ok(True)) for at in range(version))
         elif "send" in functions:
             steps += [Send(key, element) for element in elements]
         elif "txn" in functions:
@@ -111,13 +111,16 @@ def _filling(
         elif "acquire" in functions:
             yield Acquire(key, _single(key, value)), Ok()
         elif "generate-id" in functions:
-            yield from ((GenerateId(key), Ok((element,))) for element in elements)
+            yield from ((GenerateId(key), Ok(element)) for element in elements)
         else:
             make = next(make for f, make in _FILLED_BY.items() if f in functions)
             yield from ((make(key, element), Ok()) for element in elements)
     if steps:
         # The offsets of the initial messages are unknown: each send answers None.
-        yield Txn(store, tuple(steps)), Ok((None,) * sum(isinstance(step, Send) for step in steps))
+        yield (
+            Txn(store, tuple(steps)),
+            Ok(*((None,) * sum(isinstance(step, Send) for step in steps))),
+        )
 
 
 _FILLED_BY: Final[Mapping[str, Callable[[str, Scalar], Call]]] = {

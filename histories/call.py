@@ -10,9 +10,10 @@ import dataclasses
 import re
 from collections.abc import Iterator, Mapping
 from functools import cache
+from inspect import Parameter, Signature
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
 
-from msgspec import Struct
+from msgspec import Struct, StructMeta
 
 Scalar: TypeAlias = bool | int | float | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
@@ -52,7 +53,7 @@ class Call:
     client, model and checkers get them frozen: a list as a tuple, a set as a frozenset, a dict as
     a dict that cannot change.  ``1``, ``1.0`` and ``True`` are three different values.
 
-    A client answers with ``Ok((answer,))``, or with ``Ok()`` if there is nothing to say.  A history
+    A client answers with ``Ok(answer)``, or with ``Ok()`` if there is nothing to say.  A history
     is valid only if some answer shows something: it is not ``None``, ``False`` or empty.
 
     A field named ``key`` says which object the call is about: reports group by it, and a model with
@@ -399,13 +400,47 @@ def functions_of(call: Call) -> tuple[str, ...]:
     return function_of(call), *sorted(steps)
 
 
-class Ok(Struct, frozen=True, gc=False, tag_field="type", tag="ok"):
+class _TakesValues(StructMeta):
+    """Makes ``Ok(*values)`` possible: msgspec allows a struct no ``__init__`` of its own.
+
+    Decoders and ``structs.replace`` do not come through here.
+    """
+
+    # Otherwise ``case Ok(value)`` would silently bind the tuple of all values.
+    if not TYPE_CHECKING:
+        __match_args__ = property(lambda _: ())
+
+    def __call__(self, *values: object, **fields: object) -> Any:
+        return _construct(self, *values, **fields) if fields else _construct(self, values)
+
+    @property
+    def __signature__(self) -> Signature:
+        return Signature([Parameter("values", Parameter.VAR_POSITIONAL)])
+
+
+_construct: Final = StructMeta.__call__
+
+
+class Ok(Struct, metaclass=_TakesValues, frozen=True, gc=False, tag_field="type", tag="ok"):
     """The outcome of an operation that took effect exactly once.
 
-    ``values`` holds what it returned, in the order of the call's steps.
+    It takes one argument for each answered step: ``Ok(5)`` for a read of a register, ``Ok([1, 2])``
+    for one of a list, ``Ok()`` for a write, ``Ok(5, 7)`` for a transaction with two reads.
+    ``values`` is the tuple of these; a pattern must name it: ``case Ok(values=(value,))``.
     """
 
     values: tuple[Value, ...] = ()
+
+    if TYPE_CHECKING:
+        __match_args__ = ()
+
+        def __init__(self, *values: object) -> None: ...
+
+    def __repr__(self) -> str:
+        return f"Ok({', '.join(map(repr, self.values))})"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Ok, self.values
 
 
 class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):

@@ -29,7 +29,7 @@ from hearsay.histories.errors import MalformedHistory, NotAValue
 from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
 from hearsay.histories.table import to_frame
 from hearsay.histories.time_units import guess_unit, in_nanoseconds
-from hearsay.histories.values import freeze_call, freeze_outcome, identity
+from hearsay.histories.values import freeze_call, freeze_outcome, identity, respelling, unwrap
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns, Int64s
@@ -289,11 +289,9 @@ def _require_laws(ops: Sequence[Op]) -> None:
             )
         free_from[op.process] = op.completed
         if isinstance(op.outcome, Ok) and not answers_with(op.call, len(op.outcome.values)):
-            raise _broken(
-                op,
-                "values",
-                f"has the wrong number of values for this call: {len(op.outcome.values)}",
-            )
+            problem = f"has the wrong number of values for this call: {len(op.outcome.values)}"
+            meant = unwrap(op.call, op.outcome)
+            raise _broken(op, "values", f"{problem}; {respelling(meant)}" if meant else problem)
 
 
 def _broken(op: Op, field: str, problem: str) -> MalformedHistory:

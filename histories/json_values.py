@@ -145,7 +145,7 @@ def _with_values(checked: Any, data: Any) -> Any:
                 data["f"], freeze({k: _untagged(v) for k, v in data["fields"].items()})
             )
         case Ok():
-            return Ok(tuple(map(from_json, data.get("values", ()))))
+            return Ok(*map(from_json, data.get("values", ())))
         case Txn(key=key, micro=micro):
             if any("key" not in step for step in data["micro"]):
                 raise ValueError("a step of a transaction must be a stock call")

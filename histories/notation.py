@@ -343,7 +343,7 @@ class _Reader:
                 raise self._no_outcome(words, call)
         if self._peek() or not answers_with(call, len(values)):
             raise self._no_outcome(self._peek() or words, call)
-        return Ok(values)
+        return Ok(*values)
 
     # --- calls -------------------------------------------------------------------
 

@@ -21,6 +21,7 @@ from hearsay.histories.call import (
     StoredCall,
     Txn,
     Value,
+    answers_with,
     fields_of,
 )
 from hearsay.histories.errors import NotAValue
@@ -109,12 +110,24 @@ def freeze_call(call: object) -> Call:
 
 def freeze_outcome(outcome: Ok) -> Ok:
     """Return ``outcome`` with its answers frozen.  Raises NotAValue."""
-    if type(outcome.values) is tuple and _ATOMS.issuperset(map(type, outcome.values)):
+    if _ATOMS.issuperset(map(type, outcome.values)):
         return outcome
-    if not isinstance(outcome.values, tuple | list):
-        raise NotAValue(f"Ok takes a tuple of answers: write Ok(({outcome.values!r:.60},))")
     values = freeze(outcome.values)
-    return outcome if values is outcome.values else Ok(values)
+    return outcome if values is outcome.values else Ok(*values)
+
+
+def unwrap(call: Call, outcome: Ok) -> Ok | None:
+    """Return ``Ok(a, b)`` for the frozen ``Ok((a, b))``, if ``call`` has that many answers."""
+    match outcome.values:
+        case (tuple() as values,) if answers_with(call, len(values)):
+            return Ok(*values)
+        case _:
+            return None
+
+
+def respelling(meant: Ok) -> str:
+    """Return the advice for someone who has put the values of ``meant`` into one tuple."""
+    return f"Ok takes one argument for each answered step: write {meant!r:.200}"
 
 
 def flaw_of(kind: type[Call]) -> str | None:

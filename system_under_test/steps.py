@@ -77,7 +77,7 @@ def _taken(steps: _Steps, take: Callable[[Step], Any]) -> Ok:
         try:
             step = steps.send(answer)
         except StopIteration as end:
-            return Ok(end.value)
+            return Ok(*end.value)
         answer = take(step)
 
 
@@ -87,7 +87,7 @@ async def _awaited(steps: _Steps, take: Callable[[Step], Awaitable[Any]]) -> Ok:
         try:
             step = steps.send(answer)
         except StopIteration as end:
-            return Ok(end.value)
+            return Ok(*end.value)
         answer = await take(step)
 
 

@@ -65,7 +65,7 @@ class Client(Protocol):
             async def call(self, call: Call) -> Outcome:
                 match call:
                     case Read(key=key):
-                        return Ok((await self.get(key),))
+                        return Ok(await self.get(key))
                     case Write(key=key, value=value):
                         await self.put(key, value)
                         return Ok()
@@ -82,7 +82,7 @@ class Client(Protocol):
     def call(self, call: Call) -> Outcome | Awaitable[Outcome]:
         """Send ``call`` to the system and return its outcome.
 
-        Return ``Ok`` with the values that were read, or ``Failed`` only if the call certainly took
+        Return ``Ok`` with each value that was read, or ``Failed`` only if the call certainly took
         no effect and never will.  If that is unknown (the connection broke, say), raise any
         exception: the outcome is then ``Indeterminate``.  ``Clients.refusals`` lists exceptions
         that mean ``Failed``, so that you need not catch them.

@@ -36,7 +36,7 @@ def late_reads(values: list[int | None], since: int) -> list[Op]:
     ``since`` is the index that the first of these operations gets in the history.
     """
     return [
-        op_of(since + n, 10_000, Read("x"), Ok((value,)), (10_000 + 2 * n, 10_001 + 2 * n))
+        op_of(since + n, 10_000, Read("x"), Ok(value), (10_000 + 2 * n, 10_001 + 2 * n))
         for n, value in enumerate(values)
     ]
 

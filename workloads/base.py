@@ -68,7 +68,7 @@ class Workload:
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
             *valid* if some answer showed something, and *inconclusive* otherwise.  They run first;
             after an anomaly, the search for the ``model`` gets only a few seconds.
-        answers: Maps a class of calls to the type of ``answer`` in ``Ok((answer,))``, such as
+        answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is a mistake of the client, and ends the run with exit code
             2.  The answers to calls that are not listed may have any shape.

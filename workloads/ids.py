@@ -27,13 +27,19 @@ from hearsay.workloads.generators.base import EachWorker, Generator, Repeat, onc
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape
 
+ID: Final = Shape(
+    "id",
+    "a number, a text or a list of several",
+    lambda it: not isinstance(it, tuple) or len(it) != 1,
+)
+
 
 class Ids(Workload):
     """The unique-ids workload."""
 
     name = "unique-ids"
     checkers = (UniqueIdsChecker(),)
-    answers = {GenerateId: Shape("id", "a number, a text or a list of them", lambda _: True)}
+    answers = {GenerateId: ID}
     codec = Identifiers()
     acknowledged_min, concurrency_min = 20, 2
 

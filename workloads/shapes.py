@@ -6,13 +6,15 @@ misread the answer; wrong content is the system's fault.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from hearsay.histories.call import Call, Txn
+from hearsay.histories.call import UNTOLD, Call, Ok, Read, StockCall, Txn, answers_with, fields_of
+from hearsay.histories.values import unwrap
 
 Answers: TypeAlias = Mapping[type[Call], Any]
 """Maps each class of calls to a ``Shape``, a type, or ``None`` for ``Ok()``.
@@ -30,7 +32,7 @@ class Shape:
         Shape("[job, deadline]", "the job, and its deadline in ms", lambda it: len(it) == 2)
 
     Attributes:
-        form: How the answer is written, as it stands in ``Ok((form,))``.
+        form: How the answer is written, as it stands in ``Ok(form)``.
         meaning: What it holds.
         fits: Takes the answer, with lists as tuples, and returns whether it has this shape.
             If it raises, it has not.
@@ -55,7 +57,11 @@ def is_list(value: object) -> bool:
 
 ANY: Final = Shape("answer", "what the model or the checkers expect", lambda _: True, may_lack=True)
 VALUE: Final = Shape("value", "the value, or None if the key is absent", is_single)
-ELEMENTS: Final = Shape("[element, ...]", "all elements; [] or None if there are none", is_list)
+ELEMENTS: Final = Shape(
+    "[element, ...]",
+    "all elements; [] or None if there are none",
+    lambda it: is_list(it) and it != (None,),  # That is ``Ok((None,))`` for ``Ok(None)``.
+)
 
 
 def shape_of(declared: Any) -> Shape | None:
@@ -87,7 +93,7 @@ def shapes_of(answers: Answers) -> dict[type[Call], Any]:
 
 
 def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
-    """Return whether ``Ok(values)`` has the shape of ``call``, or no shape is declared for it."""
+    """Return whether ``Ok(*values)`` has the shape of ``call``, or no shape is declared for it."""
     if type(call) not in shapes:
         return True
     shape = shapes[type(call)]
@@ -105,6 +111,45 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
         return False
 
 
+class SentValue(Enum):
+    """What calls have stored; it tells which lists can be answers if no shape is declared."""
+
+    SINGLE = auto()
+    """A single value, as the whole content of an object."""
+    ELEMENT = auto()
+    """A single value, as an element of a collection."""
+    OTHER = auto()
+    """A list, or ``None`` as an element."""
+
+
+def sent_by(call: Call) -> Iterator[SentValue]:
+    """Yield what ``call`` stores."""
+    for step in call.micro if isinstance(call, Txn) else (call,):
+        for name, value in fields_of(step).items():
+            if isinstance(value, tuple) or (name == "element" and value is None):
+                yield SentValue.OTHER
+            elif name == "element":
+                yield SentValue.ELEMENT
+            elif name in {"value", "replacement", "by", "amount"}:
+                yield SentValue.SINGLE
+
+
+def meant_by(shapes: Answers, call: Call, outcome: Ok, sent: Container[SentValue]) -> Ok | None:
+    """Return ``Ok(5)`` for the frozen ``Ok((5,))`` if a list cannot be the answer to ``call``."""
+    if (meant := unwrap(call, outcome)) is None:
+        return None
+    if type(call) in shapes:
+        fits = answers_with(call, 1) and has_shape(shapes, call, outcome.values)
+        return meant if not fits and has_shape(shapes, call, meant.values) else None
+    if not answers_with(call, 1):
+        return meant
+    if not isinstance(call, StockCall) or SentValue.OTHER in sent or meant.values == UNTOLD:
+        return None
+    if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SINGLE not in sent):
+        return meant if meant.values[0] is None or isinstance(meant.values[0], tuple) else None
+    return meant
+
+
 def describe_shape(shapes: Answers, call: Call) -> str:
     """Return the shape of the answer to ``call`` in one line; "" if none is declared."""
     rows = describe_shapes({kind: it for kind, it in shapes.items() if kind is type(call)})
@@ -116,9 +161,9 @@ def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:
     """Yield each call, as "Read(key)", with the shape of its answer; steps are indented."""
     for kind, shape in shapes.items():
         if not isinstance(shape, Mapping):
-            yield signature_of(kind), _describe(shape, "Ok(({},))", "Ok()")
+            yield signature_of(kind), _describe(shape, "Ok({})", "Ok()")
             continue
-        yield signature_of(kind), "Ok((...)) with the values of the steps in micro, in order:"
+        yield signature_of(kind), "Ok(...) with the values of the steps in micro, in order:"
         for step, part in shape.items():
             yield f"  {signature_of(step)}", f"  {_describe(part, '{}', 'no value')}"
 

@@ -137,7 +137,7 @@ def _committed_unknowns(history: History) -> set[int]:
 def _take(op: Op, logs: dict[str, _Log], *, has_committed: bool) -> None:
     """Record each send and poll of the transaction ``op`` in ``logs``, which is indexed by key."""
     acts: dict[str, _Act] = {}
-    told = op.outcome if isinstance(op.outcome, Ok) else Ok(op.outcome.partial)
+    told = op.outcome if isinstance(op.outcome, Ok) else Ok(*op.outcome.partial)
     for step, answer in answered_steps(op.call, told):
         if not isinstance(step, Send | Poll):
             continue

@@ -113,7 +113,7 @@ def _is_drained(part: History) -> bool:
     return any(
         isinstance(op.call, Dequeue)
         and op.invoked >= part.last_reads_from
-        and op.outcome in (Ok(), Ok((None,)))
+        and op.outcome in (Ok(), Ok(None))
         for op in part.ops
     )
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Container
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -15,7 +17,7 @@ from hearsay.histories.call import Call, Ok, StoredCall, Value
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_call
-from hearsay.histories.values import freeze
+from hearsay.histories.values import freeze, respelling, unwrap
 
 _KNOWN_MAX: Final = 200_000
 _REPEATED_MAX: Final = 200
@@ -32,9 +34,17 @@ class Guarded(StandIn):
     Its methods raise ``UserCodeFailed`` if the model raises or returns nonsense. Unless
     ``ordered``, dicts with equal entries are one state, which spares a search every permutation of
     them; ``step`` then raises ``OrderMatters`` if the model can tell the difference.
+    ``wrapped`` is what ``wrapped_calls`` returns for the history.
     """
 
-    def __init__(self, model: Model[Any], claims: frozenset[str], *, ordered: bool) -> None:
+    def __init__(
+        self,
+        model: Model[Any],
+        claims: frozenset[str],
+        *,
+        ordered: bool,
+        wrapped: Container[type[Call]] = (),
+    ) -> None:
         self._is_derived = getattr(model.step, "__func__", None) is Model.step
         self._method: Callable[..., Any] = model.apply if self._is_derived else model.step
         self._what = f"the model {model.name}"
@@ -44,6 +54,10 @@ class Guarded(StandIn):
             raise mistake_in(self._method, f"{self._what} needs its first state, as initial")
         super().__init__(model, frozenset())
         self._ordered = ordered
+        self._wrapped = wrapped
+        self._wraps = False
+        with suppress(OSError, TypeError):
+            self._wraps = not self._is_derived and "Ok((" in inspect.getsource(self._method)
         self._observes = "observes_only" in claims
         self._known: dict[tuple[object, int, int], tuple[object, Call, Ok | None]] = {}
         self._taken: list[tuple[Snapshot, Call, Ok | None, object]] = []
@@ -87,6 +101,8 @@ class Guarded(StandIn):
 
     def _step_one(self, state: Snapshot, call: Call, outcome: Ok | None) -> Any:
         after = self._result(state.copy(), call, outcome)
+        if isinstance(after, Inconsistent) and outcome is not None:
+            self._require_spelling(state, call, outcome)
         if len(self._taken) < _REPEATED_MAX:
             self._taken.append((state, call, outcome, after))
         if state.hides_order and not _agree(
@@ -94,6 +110,24 @@ class Guarded(StandIn):
         ):
             raise OrderMatters
         return after
+
+    def _require_spelling(self, state: Snapshot, call: Call, outcome: Ok) -> None:
+        """Raise if the model refuses ``outcome`` only because somebody wrote ``Ok((value,))``."""
+        meant = unwrap(call, outcome) if type(call) in self._wrapped else None
+        # A ``step`` may accept any ``Ok()``, but an empty list may well be a wrong answer.
+        if meant and (meant.values or self._is_derived) and self._accepts(state, call, meant):
+            problem = f"{outcome!r:.200} is no answer to {describe_call(call)} in {self._what}"
+            raise UserCodeFailed(f"{problem}; {respelling(meant)}")
+        if self._wraps and self._accepts(state, call, Ok(outcome.values)):
+            problem = f"{self._what} expects {Ok(outcome.values)!r:.200}"
+            raise mistake_in(self._method, f"{problem}; {respelling(outcome)}")
+
+    def _accepts(self, state: Snapshot, call: Call, outcome: Ok) -> bool:
+        with suppress(
+            UserCodeFailed
+        ):  # The model need not be ready for an answer that nobody gave.
+            return not isinstance(self._result(state.copy(), call, outcome), Inconsistent)
+        return False
 
     def _result(self, state: Any, call: Call, outcome: Ok | None) -> Any:
         """Return what the model makes of a call: a snapshot, a choice of them, or a refusal."""
@@ -159,6 +193,16 @@ class Guarded(StandIn):
     def _returned(self, call: Call, result: object, expected: str) -> UserCodeFailed:
         problem = f"{self._what} returned {result!r:.60} for {describe_call(call)}, not {expected}"
         return mistake_in(self._method, problem)
+
+
+def wrapped_calls(history: History) -> set[type[Call]]:
+    """Return the classes of calls whose answers could all be ``Ok((value,))`` for ``Ok(value)``."""
+    wrapped: dict[type[Call], bool] = {}
+    for op in history.ops:
+        if type(op.outcome) is Ok and op.outcome.values and wrapped.get(type(op.call), True):
+            meant = unwrap(op.call, op.outcome)
+            wrapped[type(op.call)] = meant is not None and len(meant.values) <= 1
+    return {kind for kind, is_wrapped in wrapped.items() if is_wrapped}
 
 
 def with_first_states(history: History, model: Model[Any], contents: Any) -> History:

@@ -102,7 +102,7 @@ class RepeatingSet(SetModel):
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):
-                outcome = Ok((tuple({identity(each): each for each in listed}.values()),))
+                outcome = Ok(tuple({identity(each): each for each in listed}.values()))
             case _:
                 pass
         return super().step(state, call, outcome)

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from hearsay.base.mistakes import Answer, UserCodeFailed, watched
 from hearsay.checker.base import Model
-from hearsay.checker.models.guarded import Guarded, OrderMatters
+from hearsay.checker.models.guarded import Guarded, OrderMatters, wrapped_calls
 from hearsay.checker.models.queues import UnorderedQueue
 from hearsay.checker.models.stand_in import StandIn
 from hearsay.checker.models.text import Text
@@ -47,7 +47,8 @@ def judge_by(
             )
 
     def attempt(*, ordered: bool) -> Verdict:
-        guarded = Guarded(model, _proved_claims(model), ordered=ordered)
+        claims, wrapped = _proved_claims(model), wrapped_calls(history)
+        guarded = Guarded(model, claims, ordered=ordered, wrapped=wrapped)
         verdict = judge(history, guarded)
         guarded.require_purity()
         return verdict
@@ -84,7 +85,7 @@ def model_for(history: History, model: Model[Any]) -> Model[Any]:
     compare-and-set does not. Those for texts know no compare-and-set at all.  Cost: O(n).
     """
     swaps = [op.outcome for op in history.ops if isinstance(op.call, CompareAndSet)]
-    is_unusual = bool(swaps) if type(model) is Text else Ok((UNTOLD,)) in swaps
+    is_unusual = bool(swaps) if type(model) is Text else Ok(UNTOLD) in swaps
     return StandIn(model, frozenset({"observes_only"})) if is_unusual else model
 
 

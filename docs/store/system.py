@@ -17,18 +17,18 @@ class Client:
     async def call(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok(((await self.ask(f="get", key=key))["value"],))
+                return Ok(await self.ask(f="get", key=key))
             case Write(key=key, value=value):
                 await self.ask(f="put", key=key, value=value)
                 return Ok()
             case CompareAndSet(key=key, expected=old, replacement=new):
-                return Ok(((await self.ask(f="cas", key=key, old=old, new=new))["value"],))
+                return Ok(await self.ask(f="cas", key=key, old=old, new=new))
             case _:
                 raise NotImplementedError(call)
 
-    async def ask(self, **request: object) -> dict:
+    async def ask(self, **request: object) -> object:
         self.writer.write(json.dumps(request).encode() + b"\n")
-        return json.loads(await self.reader.readline())
+        return json.loads(await self.reader.readline()).get("value")
 
     async def close(self) -> None:
         self.writer.close()
@@ -38,14 +38,8 @@ class Store(System):
     defaults = Defaults(nodes=1)  # The server does not replicate.
 
     def command(self, node: Node) -> list[str]:
-        return [
-            sys.executable,
-            str(SERVER),
-            "--port",
-            str(node.port()),
-            "--data",
-            str(node.directory),
-        ]
+        options = ["--port", str(node.port()), "--data", str(node.directory)]
+        return [sys.executable, str(SERVER), *options]
 
     async def connect(self, node: Node) -> Client:
         return Client(*await asyncio.open_connection(node.host, node.port()))

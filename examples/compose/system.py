@@ -116,7 +116,7 @@ def encode(value):
 
 def found(answer):
     pairs = answer.get("kvs")
-    return Ok((json.loads(b64decode(pairs[0]["value"])) if pairs else None,))
+    return Ok(json.loads(b64decode(pairs[0]["value"])) if pairs else None)
 
 
 system = Etcd()

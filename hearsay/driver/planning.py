@@ -189,7 +189,7 @@ def driver_of(
 ) -> Driver:
     """Return the driver of a new run; a ``script`` replaces the workload's generator.
 
-    ``grace_ms`` and ``interleaves_transactions`` are the attributes of the ``System``.
+    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
     """
     reads_at_end = script is None or script.final_reads
     return Driver(

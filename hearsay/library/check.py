@@ -23,6 +23,7 @@ from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
+from hearsay.checker.models.text import Text
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import (
     Cause,
@@ -34,6 +35,7 @@ from hearsay.checker.verdict import (
     leaving_out,
 )
 from hearsay.histories.beginning import tells_only_beginning
+from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.cluster.messages import MESSAGES_FILE, read_counts
 from hearsay.histories.errors import MalformedHistory
@@ -43,8 +45,10 @@ from hearsay.histories.formats.times import UNTIMED, unit_note
 from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
+from hearsay.histories.op import Op
 from hearsay.histories.time_units import UNITS
 from hearsay.histories.user_calls import restore_calls
+from hearsay.histories.values import respelling
 from hearsay.judging.check_spec import (
     NOTHING_ASKED,
     UNKNOWN,
@@ -225,6 +229,10 @@ def check(
     progress.judging(len(reading.history.ops))
     limits = replace(limits, bytes_max=limits.bytes_max // jobs)
     judgement = replace(_judge_alternatives(name, reading, asked, spec, limits), command=command)
+    # No model finds a misspelt history valid, but a workload may: that of unique IDs does.
+    has_outcomes = not isinstance(source, Path) and reading.format != "dicts"
+    if has_outcomes and (spec.workload or not judgement):
+        _require_spelling(reading.history, spec)
     if draw is not None:
         _draw_cycles(spec, judgement.history, replace(limits, explaining=None), Path(draw))
     if report is True:
@@ -340,6 +348,33 @@ def _read(
             fit = f"; it fits {fitting}" if (fitting := options_for(read)) else ""
             raise BadInput(f"{path}: op {op.index} is {call!r}, so {_NO_REGISTER}{fit}")
     return reading
+
+
+def _require_spelling(history: History, spec: CheckSpec) -> None:
+    """Raise ``MalformedHistory`` for an ``Ok((5,))`` that stands for ``Ok(5)``."""
+    from hearsay.workloads.shapes import SentValue, meant_by, sent_by, shapes_of
+
+    shapes = shapes_of(spec.workload.answers) if spec.workload else {}
+    firsts = spec.initial.values() if isinstance(spec.initial, Mapping) else [spec.initial]
+    # Lists may come from elsewhere than the calls; and the appends of a text make none.
+    has_lists = spec.own_model or any(isinstance(each, tuple) for each in firsts)
+    is_text = any(isinstance(getattr(each, "model", None), Text) for each in spec.checkers)
+
+    def first_wrapped(evidence: Iterable[Op]) -> tuple[Op, Ok] | None:
+        sent = {SentValue.SINGLE} if is_text else {it for op in evidence for it in sent_by(op.call)}
+        sent |= {SentValue.OTHER} if has_lists else set()
+        for op in history.ops:
+            if isinstance(op.outcome, Ok) and len(values := op.outcome.values) == 1:
+                is_short = isinstance(values[0], tuple) and len(values[0]) <= 1
+                if is_short and (meant := meant_by(shapes, op.call, op.outcome, sent)):
+                    return op, meant
+        return None
+
+    # A few calls are usually enough to show that all is well, and looking at all takes long.
+    if first_wrapped(history.first_of_each_function()) and (found := first_wrapped(history.ops)):
+        op, meant = found
+        problem = f"{op.outcome!r:.200} is no answer to {describe_call(op.call)}"
+        raise MalformedHistory(f"op {op.index}: {problem}; {respelling(meant)}", op=op.index)
 
 
 def _judge_alternatives(

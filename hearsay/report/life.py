@@ -1,7 +1,7 @@
 """Piece together the life of each node of any system, from the best record of each fact.
 
 Starts and ends come from the harness's observations, else from the node's trace, else from the
-journal.  Roles come from the trace, else from polls, else from ``System.leader``.  Terms and commit
+journal.  Roles come from the trace, else from polls, else from ``leader()``.  Terms and commit
 indexes come from the trace or from polls, whichever tells more.
 """
 
@@ -78,7 +78,7 @@ def life_of(
             told = [(boot.at, FOLLOWER) for boot in booted]
             told += [(role.at, role.value) for role in roles.get(node, ())]
         elif not told:
-            starts = []  # ``System.leader`` is recorded only when its answer changes.
+            starts = []  # ``Replicated.leader`` is recorded only when its answer changes.
             told = [(it.time, LEADER if it.node == node else NO_ROLE) for it in named]
         roles[node] = _steps(sorted([(at, NO_ROLE) for at in starts] + told, key=itemgetter(0)))
         if not traced.leaderships:

@@ -75,7 +75,7 @@ class RunDirectory:
 
     @property
     def polls(self) -> Path:
-        """Return the path of what the nodes answered to ``System.status`` and ``System.log``."""
+        """Return the path of what the nodes answered to ``Replicated.status`` and ``log``."""
         return self.path / "polls.jsonl"
 
     @property

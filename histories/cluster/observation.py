@@ -27,7 +27,7 @@ class Down(_Observation, frozen=True, tag="down"):
 
 
 class Leading(_Observation, frozen=True, tag="leader"):
-    """``System.leader`` names this node; "" if it names none."""
+    """``Replicated.leader`` names this node; "" if it names none."""
 
 
 class LogSize(_Observation, frozen=True, tag="log"):

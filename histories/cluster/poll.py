@@ -31,7 +31,7 @@ else:  # What is stored: JSON cannot tell bytes from text.
 
 
 class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a node says about itself, as ``System.status`` returns it.  Give what you have.
+    """What a node says about itself, as ``Replicated.status`` returns it.  Give what you have.
 
     The fields need not be read at one instant, and need not be durable.
 
@@ -52,7 +52,7 @@ class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class LogEntry(Struct, frozen=True, array_like=True):
-    """One entry of a node's log, as ``System.log`` returns them: ``LogEntry(7, 2, "put x 1")``.
+    """One entry of a node's log, as ``Replicated.log`` returns them: ``LogEntry(7, 2, "put x 1")``.
 
     Attributes:
         index: Its position in the log.

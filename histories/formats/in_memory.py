@@ -217,4 +217,4 @@ class _GivenCalls:
             answers = ()
         if not answers_with(call, len(answers)):
             raise Unreadable(f"does not fit {call!r:.60}", asked, "result")
-        return (Exchange(call, Ok(answers)),)
+        return (Exchange(call, Ok(*answers)),)

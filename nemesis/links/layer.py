@@ -37,7 +37,7 @@ class _Imposed:
 
 
 class LinkLayer(ABC):
-    """Carries the traffic of a live run.  Systems use it to implement ``Partitionable``.
+    """Carries the traffic of a live run.
 
     Every change takes effect before its method returns, and no method suspends. The layer belongs
     to the event loop that runs when it is made.

@@ -26,14 +26,14 @@ class Client:
         # If you do not know, raise any exception: Hearsay then allows for both possibilities.
         match call:
             case Read(key=key):
-                return Ok((self.ask("get", key),))  # None if there is no such key.
+                return Ok(self.ask("get", key))  # None if there is no such key.
             case Write(key=key, value=value):
                 self.ask("put", key, value)
                 return Ok()
             # If your system has no compare-and-set, add --option writes-percent=100.
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
                 # Return the old value.  The server replaces it only if it equals `expected`.
-                return Ok((self.ask("cas", key, expected, replacement),))
+                return Ok(self.ask("cas", key, expected, replacement))
             case _:  # Other workloads send other calls; see `hearsay list workloads`.
                 raise NotImplementedError(call)
 

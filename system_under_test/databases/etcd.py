@@ -112,17 +112,17 @@ class Client(Gateway):
         self.seen, self.written = {}, {}
         match call:
             case Read(key=key):
-                return Ok((self.read(key),))
+                return Ok(self.read(key))
             case Write(key=key, value=value):
                 self.written[key] = value
                 return Ok() if self.commit() else CONFLICT
             case Txn(micro=(Poll(key=log, start=start),)):
-                return Ok((self.watch(log, start or 1),))
+                return Ok(self.watch(log, start or 1))
             case Txn(micro=(Send(key=log), *_) as sends):
                 # Each event has a key of its own, so that a compaction does not discard it.
                 events = [send.element for send in sends if isinstance(send, Send)]
                 self.written = {f"{log}/{event}": event for event in events}
-                return Ok((self.commit(),) * len(events))
+                return Ok(*((self.commit(),) * len(events)))
             case Acquire(key=key, owner=owner):
                 return self.acquire(key, owner)
             case Release(key=key, owner=owner):
@@ -138,7 +138,7 @@ class Client(Gateway):
             return TAKEN
         self.written[key] = owner
         token = self.commit(self.grant(self.lease_s) if self.lease_s else NO_LEASE)
-        return Ok((token,)) if token else CONFLICT
+        return Ok(token) if token else CONFLICT
 
     def release(self, key: str, owner: object) -> Outcome:
         if self.read(key) != owner:

@@ -96,7 +96,7 @@ class Client(etcd.Client):
             return Ok()
         answer = self.ask("kv/range", etcd.keys_under("lease"))
         alive = sorted(etcd.decode(pair)[1] for pair in answer.get("kvs", ()))
-        return Ok(((int(answer["header"]["raft_term"]), *alive),))
+        return Ok((int(answer["header"]["raft_term"]), *alive))
 
 
 class EtcdLease(etcd.Etcd):

@@ -57,9 +57,9 @@ class Client(MaelstromClient):
     def call(self, call: Call) -> Outcome:
         match call:
             case Txn(micro=(Write(value=value), Read())) if self.workload == "echo":
-                return Ok((self.echo(value),))
+                return Ok(self.echo(value))
             case GenerateId():
-                return Ok((self.generate(),))
+                return Ok(self.generate())
             case Increment(by=by):
                 self.ask("add", delta=by)
             case Add(element=element) if self.workload == "broadcast":
@@ -69,27 +69,27 @@ class Client(MaelstromClient):
             case Read() if self.workload in SETS:
                 field = "messages" if self.workload == "broadcast" else "value"
                 elements = self.ask("read").field(field, list[Integer] | None)
-                return Ok((tuple(sorted(elements or ())),))
+                return Ok(tuple(sorted(elements or ())))
             case Read() if self.workload == "counter":
-                return Ok((self.ask("read").field("value", Integer),))
+                return Ok(self.ask("read").field("value", Integer))
             case Read(key=key):
-                return Ok((self.read(key),))
+                return Ok(self.read(key))
             case Write(key=key, value=value):
                 self.ask("write", key=number(key), value=value)
             case CompareAndSet(key=key, expected=old, replacement=new):
                 self.ask("cas", **{"key": number(key), "from": old, "to": new})
-                return Ok((old,))
+                return Ok(old)
             case Txn(micro=(Send(key=key, element=element),)):
-                return Ok((self.ask("send", key=log(key), msg=element).field("offset", Integer),))
+                return Ok(self.ask("send", key=log(key), msg=element).field("offset", Integer))
             case Txn(micro=(Poll(), *_) as polls):
-                return Ok(self.poll(polls))
+                return Ok(*self.poll(polls))
             case Txn(micro=(Commit(), *_) as steps):
                 offsets = {log(step.key): step.offset for step in steps if isinstance(step, Commit)}
                 self.ask("commit_offsets", offsets=offsets)
             case Txn(micro=(ListCommitted(), *_) as steps):
-                return Ok(self.committed([log(step.key) for step in steps]))
+                return Ok(*self.committed([log(step.key) for step in steps]))
             case Txn(micro=steps):
-                return Ok(self.transact([encode_step(step) for step in steps]))
+                return Ok(*self.transact([encode_step(step) for step in steps]))
             case _:
                 raise NotImplementedError(call)
         return Ok()

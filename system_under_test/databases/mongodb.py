@@ -97,7 +97,7 @@ class Client:
                 upsert=call.expected is None,
             )
             if done.matched_count or done.did_upsert:
-                return Ok((call.expected,))
+                return Ok(call.expected)
         return Failed("it has another value")
 
     def step(self, step: Step, session: ClientSession | None = None) -> object:

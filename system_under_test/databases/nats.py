@@ -56,15 +56,15 @@ class Client:
                 await self.publish(key, value)
                 return Ok()
             case Read(key) if self.workload != "register":
-                return Ok((tuple((await self.consume(key)).values()),))
+                return Ok(tuple((await self.consume(key)).values()))
             case Read(key):
-                return Ok(((await self.newest(key))[1],))
+                return Ok((await self.newest(key))[1])
             case CompareAndSet(key, expected, replacement):
                 sequence, value = await self.newest(key)
                 if value == expected:
                     unchanged = {Header.EXPECTED_LAST_SUBJECT_SEQUENCE.value: str(sequence)}
                     await self.publish(key, replacement, unchanged)
-                return Ok((value,))
+                return Ok(value)
             case _:
                 raise NotImplementedError(call)
 

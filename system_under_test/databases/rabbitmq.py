@@ -84,7 +84,7 @@ class Client:
             return Ok()
         with suppress(AMQPError):  # Then the message comes once more, which is allowed.
             self.channel.basic_ack(delivery.delivery_tag)
-        return Ok((int(body),))
+        return Ok(int(body))
 
     def close(self) -> None:
         with suppress(AMQPError):

@@ -59,7 +59,7 @@ class Client:
         if isinstance(call, CompareAndSet):
             expected = "" if call.expected is None else call.expected
             held = self.redis.eval(COMPARE_AND_SET, 1, call.key, expected, call.replacement)
-            return Ok((numbers(held),))
+            return Ok(numbers(held))
         steps = call.micro if isinstance(call, Txn) else (call,)
         transaction = self.redis.pipeline(transaction=True)
         transaction.set("asked", 1)  # This write makes a replica refuse the whole transaction.
@@ -76,7 +76,7 @@ class Client:
                 case _:
                     raise NotImplementedError(step)
         answers = zip(steps, transaction.execute()[1:], strict=True)
-        return Ok(tuple(numbers(answer) for step, answer in answers if isinstance(step, Read)))
+        return Ok(*(numbers(answer) for step, answer in answers if isinstance(step, Read)))
 
     def close(self) -> None:
         self.redis.close()

@@ -84,14 +84,14 @@ class Client:
     def execute(self, call: Read | Write | Append | Add | CompareAndSet) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok((numbers(self.cluster.eval(READ, 1, key)),))
+                return Ok(numbers(self.cluster.eval(READ, 1, key)))
             case Write(key=key, value=value):
                 self.cluster.set(key, value)
             case Append(key=key, element=element) | Add(key=key, element=element):
                 self.cluster.rpush(key, element)
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
                 old = "" if expected is None else expected
-                return Ok((numbers(self.cluster.eval(COMPARE_AND_SET, 1, key, old, replacement)),))
+                return Ok(numbers(self.cluster.eval(COMPARE_AND_SET, 1, key, old, replacement)))
         return Ok()
 
     def close(self) -> None:

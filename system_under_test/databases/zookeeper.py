@@ -56,9 +56,9 @@ class Client:
             case Read(key=key) if self.has_sets:
                 self.catch_up()
                 children = self.zk.get_children(key) if self.zk.exists(key) else ()
-                return Ok((tuple(sorted(map(int, children))),))
+                return Ok(tuple(sorted(map(int, children))))
             case Read(key=key):
-                return Ok((self.read(key)[0],))
+                return Ok(self.read(key)[0])
             case Add(key=key, element=element):
                 self.zk.create(f"{key}/{element}", makepath=True)
             case Write(key=key, value=value):
@@ -67,7 +67,7 @@ class Client:
                 held, version = self.read(key)
                 if held == expected:
                     self.write(key, replacement, version)
-                return Ok((held,))
+                return Ok(held)
             case _:
                 raise NotImplementedError(call)
         return Ok()

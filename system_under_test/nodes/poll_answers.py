@@ -1,4 +1,4 @@
-"""Check what ``System.status`` and ``System.log`` return, and bring it into the stored form."""
+"""Check what ``Replicated.status`` and ``log`` return, and bring it into the stored form."""
 
 from __future__ import annotations
 

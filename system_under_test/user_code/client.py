@@ -22,14 +22,14 @@ from hearsay.histories.call import (
     StockCall,
     answers_with,
 )
-from hearsay.histories.values import freeze_outcome
+from hearsay.histories.values import freeze_outcome, respelling
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.keys import with_prefix
 from hearsay.system_under_test.user_code.oddities import PLAIN, Oddity, SentOddities, oddities_in
 from hearsay.system_under_test.user_code.threads import Job, UserThread
-from hearsay.workloads.shapes import Answers, describe_shape, has_shape
+from hearsay.workloads.shapes import Answers, describe_shape, has_shape, meant_by
 
 CLOSE_MAX_S: Final = 2.0
 
@@ -179,7 +179,7 @@ class GuardedClient(OperationClient):
 
     def _outcome(self, call: Call, answer: object) -> Outcome | Raised:
         try:
-            outcome = _outcome_in(answer, call, self._system.oddities_sent)
+            outcome = _outcome_in(answer, call, self._system.shapes, self._system.oddities_sent)
             _require_shape(self._system.shapes, call, outcome)
         except TypeError as error:
             assert self._client is not None
@@ -280,7 +280,7 @@ class RoutedClient(OperationClient):
         await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
-def _outcome_in(answer: object, call: Call, sent: SentOddities) -> Outcome:
+def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities) -> Outcome:
     """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
 
     ``sent`` has the oddities of the values in all calls so far.
@@ -290,9 +290,12 @@ def _outcome_in(answer: object, call: Call, sent: SentOddities) -> Outcome:
             return answer
         raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
     outcome = freeze_outcome(answer)
+    is_plain = PLAIN.issuperset(map(type, outcome.values))
+    if not is_plain and (meant := meant_by(shapes, call, outcome, sent)):
+        raise TypeError(f"{answer!r:.200} is not a valid answer to {call}; {respelling(meant)}")
     if not answers_with(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
-    if PLAIN.issuperset(map(type, outcome.values)):
+    if is_plain:
         return outcome
     if isinstance(call, GenerateId) or not isinstance(call, StockCall):
         return outcome
@@ -320,9 +323,9 @@ def _outcome_in(answer: object, call: Call, sent: SentOddities) -> Outcome:
             raise TypeError(
                 f"{answer!r} contains {oddity.value}, but no call has sent such{advice}"
             )
-    return Ok(values)
+    return Ok(*values)
 
 
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
     if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
-        raise TypeError(f"Ok({outcome.values!r:.200}) is not a valid answer to {call}")
+        raise TypeError(f"{outcome!r:.200} is not a valid answer to {call}")

@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from hearsay.histories.call import Call, fields_of
+from hearsay.workloads.shapes import SentValue, sent_by
 
 PLAIN: Final = frozenset({int, type(None)})
 """The types of values that are never odd."""
@@ -25,19 +26,23 @@ class Oddity(Enum):
     WHOLE_FLOAT = "a whole float"
 
 
-_PLACES: Final = {oddity: place for place, oddity in enumerate(Oddity)}
+_PLACES: Final[dict[object, int]] = {
+    oddity: place for place, oddity in enumerate((*Oddity, *SentValue))
+}
 
 
 class SentOddities:
-    """The oddities in the calls so far; a forked process shares them with its parent."""
+    """The oddities in the calls so far, and what they stored; a forked process shares them."""
 
     def __init__(self) -> None:
-        self._flags = mmap.mmap(-1, len(Oddity))
+        self._flags = mmap.mmap(-1, len(_PLACES))
 
-    def __contains__(self, oddity: Oddity) -> bool:
+    def __contains__(self, oddity: object) -> bool:
         return bool(self._flags[_PLACES[oddity]])
 
     def add_those_of(self, call: Call) -> None:
+        for sent in sent_by(call):
+            self._flags[_PLACES[sent]] = 1
         if isinstance(call, Struct):  # Most calls have only a key like "k1", and integers.
             for part in astuple(call):
                 if type(part) not in PLAIN and (type(part) is not str or part.isdecimal()):

@@ -99,7 +99,7 @@ def spoiled_history(rng: random.Random, shape: Shape) -> History:
         at = rng.randrange(len(ops))
         op = ops[at]
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = replace_fields(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = replace_fields(op, outcome=Ok(rng.choice(_values(shape, ops))))
         elif isinstance(op.outcome, Ok):
             ops[at] = replace_fields(op, outcome=Failed("spoiled"))
     return History.of(ops)
@@ -110,7 +110,7 @@ def nonsense_history(rng: random.Random, shape: Shape) -> History:
     ops = list(correct_history(rng, shape).ops)
     for at, op in enumerate(ops):
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = replace_fields(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = replace_fields(op, outcome=Ok(rng.choice(_values(shape, ops))))
     return History.of(ops)
 
 
@@ -163,7 +163,7 @@ def _repair_ties(attempts: list[_Attempt]) -> None:
 def _outcome(attempt: _Attempt, answer: tuple[Scalar, ...]) -> Outcome:
     match attempt.ending:
         case "ok":
-            return Ok(answer)
+            return Ok(*answer)
         case "failed":
             return Failed("refused")
         case _:

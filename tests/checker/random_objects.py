@@ -87,7 +87,7 @@ def correct_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
         answer, after = did or ((), state)
         outcome = _outcome(attempt, ())
         if isinstance(outcome, Ok):
-            outcome = Ok(answer)
+            outcome = Ok(*answer)
         if did is None and isinstance(outcome, Ok):
             outcome = Failed("would have to wait")
         if attempt.takes_effect is not None:
@@ -137,17 +137,17 @@ def _other_outcome(rng: random.Random, op: Op, ops: list[Op]) -> Outcome:
     elements = [element for other in ops for element in _named(other.call)]
     match op.call:
         case Remove() | Contains():
-            return Ok((not op.outcome.values[0],))
+            return Ok(not op.outcome.values[0])
         case Dequeue():
-            return Ok((rng.choice(elements),)) if elements and rng.random() < 0.7 else Ok()
+            return Ok(rng.choice(elements)) if elements and rng.random() < 0.7 else Ok()
         case GenerateId() | Acquire() if op.outcome.values:
-            return Ok((rng.randrange(len(ops)),))
+            return Ok(rng.randrange(len(ops)))
         case Increment() | Read() if op.outcome.values and type(op.outcome.values[0]) is int:
-            return Ok((op.outcome.values[0] + rng.choice((-1, 1, 2)),))
+            return Ok(op.outcome.values[0] + rng.choice((-1, 1, 2)))
         case Read() if isinstance(op.outcome.values[0], tuple):
-            return Ok((_other_tuple(rng, op.outcome.values[0], elements),))
+            return Ok(_other_tuple(rng, op.outcome.values[0], elements))
         case Read() | CompareAndSet():
-            return Ok((rng.choice([None, *elements]),))
+            return Ok(rng.choice([None, *elements]))
         case _:
             return Failed("spoiled")
 

@@ -50,7 +50,7 @@ NOTHING: tuple[Value, ...] = (None, (), "")
 BLIND: dict[str, list[Outcome]] = {
     "refused": [Failed("no")],
     "unknown": [Indeterminate("timed out")],
-    "nothing seen": [Ok((value,) * count) for value in NOTHING for count in range(3)],
+    "nothing seen": [Ok(*((value,) * count)) for value in NOTHING for count in range(3)],
 }
 """Outcomes that reveal nothing about the state."""
 
@@ -116,7 +116,7 @@ def test_the_calls_of_another_workload_are_never_valid(name: str) -> None:
         if known.knows(call) or known.steps.issuperset(functions_of(call)):
             continue  # A single step is a transaction, too.
         for count in range(3):
-            outcome = Ok((1,) * count)
+            outcome = Ok(*((1,) * count))
             if answers(call, outcome):
                 for checker in spec.checkers:
                     verdict = judged(checker, [(call, outcome)])
@@ -143,7 +143,7 @@ def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Cal
     ops = [
         op_of(number, 0, call, outcome, (number, number))
         for number, outcome in enumerate(
-            [Ok(values) for values in ((), (None,), ((),), ("",), (False,), (0,), (5,), (True,))]
+            [Ok(*values) for values in ((), (None,), ((),), ("",), (False,), (0,), (5,), (True,))]
         )
         if answers(call, outcome)
     ]

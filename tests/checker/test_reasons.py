@@ -15,7 +15,7 @@ def test_the_most_frequent_reasons_come_first_and_answers_have_none() -> None:
     outcomes: tuple[Outcome, ...] = (
         Failed("NOREPLICAS"),
         Indeterminate("no answer in 2 s"),
-        Ok((None,)),
+        Ok(None),
         Indeterminate("no answer in 2 s"),
     )
     history = History.of(op(index, outcome) for index, outcome in enumerate(outcomes))

@@ -48,12 +48,12 @@ class Client:
     async def call(self, call):
         match call:
             case Read(key=key):
-                return Ok((await self.ask(key),))
+                return Ok(await self.ask(key))
             case Write(key=key, value=value):
                 await self.ask(key, new=value)
                 return Ok()
             case CompareAndSet(key=key, expected=old, replacement=new):
-                return Ok((await self.ask(key, old=old, new=new),))
+                return Ok(await self.ask(key, old=old, new=new))
 
     async def ask(self, key, **change):
         self.writer.write(json.dumps({"key": key, **change}).encode() + b"\n")
@@ -179,7 +179,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         from hearsay.histories.op import Op
 
         def op(index, call, values=()):
-            return Op(index=index, process=0, call=call, outcome=Ok(values), invoked=index * 2,
+            return Op(index=index, process=0, call=call, outcome=Ok(*values), invoked=index * 2,
                 completed=index * 2 + 1)
 
         def test_good(hearsay_check):

@@ -34,7 +34,7 @@ from hearsay.workloads.generators.base import EachWorker, Generator, once
 
 def answer(call: Call) -> Ok:
     """Return an ok outcome for ``call``: without a value for a write, else with the value None."""
-    return Ok() if isinstance(call, Write) else Ok((None,))
+    return Ok() if isinstance(call, Write) else Ok(None)
 
 
 Client = Callable[[ProcessId, Call, Nanos], Iterable[tuple[int, Outcome]]]

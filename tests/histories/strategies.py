@@ -183,7 +183,7 @@ def _definite(call: Call) -> st.SearchStrategy[Outcome]:
     count_max = len(call.micro) if isinstance(call, Txn) else 1
     counts = [count for count in range(count_max + 1) if answers_with(call, count)]
     answers = st.lists(VALUES | values(), min_size=counts[0], max_size=counts[-1]).map(tuple)
-    return st.builds(Ok, answers) | st.just(REFUSED)
+    return answers.map(lambda values: Ok(*values)) | st.just(REFUSED)
 
 
 # --- histories --------------------------------------------------------------------------
@@ -323,7 +323,7 @@ class SequentialObject:
     def apply(self, call: Call | Micro) -> Outcome:
         match call:
             case Read():
-                return Ok((self._read(),))
+                return Ok(self._read())
             case Write(value=value):
                 self._value = value
                 return Ok()
@@ -331,19 +331,19 @@ class SequentialObject:
                 before = self._value
                 if before == expected:
                     self._value = replacement
-                return Ok((before,))
+                return Ok(before)
             case Put(value=value, version=version):
                 held = self._elements()[1:] or (0,)
                 if held != (version,):
-                    return Ok((False,))
+                    return Ok(False)
                 self._value = (value, version + 1)
-                return Ok((True,))
+                return Ok(True)
             case Send(element=element):
                 self._value = (*self._elements(), element)
-                return Ok((len(self._value) - 1,))
+                return Ok(len(self._value) - 1)
             case Poll(start=start):
                 messages = list(enumerate(self._elements()))[start or 0 :]
-                return Ok((tuple(part for message in messages for part in message),))
+                return Ok(tuple(part for message in messages for part in message))
             case Append(element=element) | Enqueue(element=element):
                 self._value = (*self._elements(), element)
                 return Ok()
@@ -351,10 +351,10 @@ class SequentialObject:
                 return self._apply_to_set(call)
             case Dequeue():
                 first, self._value = self._elements()[:1], self._elements()[1:]
-                return Ok(first)
+                return Ok(*first)
             case Increment(by=by):
                 self._counter += by
-                return Ok((self._counter,))
+                return Ok(self._counter)
             case Acquire(owner=owner) | Release(owner=owner):
                 free = isinstance(call, Acquire)
                 if self._value != (None if free else owner):
@@ -363,11 +363,11 @@ class SequentialObject:
                 return Ok()
             case GenerateId():
                 self._counter += 1
-                return Ok((self._counter,))
+                return Ok(self._counter)
             case Transfer():
                 return self._transfer(call)
             case Txn(micro=micro):
-                return Ok(tuple(value for step in micro for value in self._micro(step)))
+                return Ok(*(value for step in micro for value in self._micro(step)))
             case _:
                 raise NotImplementedError(call)
 
@@ -392,9 +392,9 @@ class SequentialObject:
                 return Ok()
             case Remove(element=element):
                 self._value = tuple(other for other in held if other != element)
-                return Ok((is_in,))
+                return Ok(is_in)
             case Contains():
-                return Ok((is_in,))
+                return Ok(is_in)
             case _:
                 assert_never(call)
 

@@ -63,12 +63,12 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
 @pytest.mark.parametrize(
     ("codec", "asked", "expected"),
     [
-        (Registers(), ("get", None, "ok", 3), Exchange(Read("register"), Ok((3,)))),
+        (Registers(), ("get", None, "ok", 3), Exchange(Read("register"), Ok(3))),
         (Registers(), ("put", 3, "ok", 3), Exchange(Write("register", 3), Ok())),
         (
             Registers(),
             ("cas", [1, 2], "ok", [1, 2]),
-            Exchange(CompareAndSet("register", 1, 2), Ok((1,))),
+            Exchange(CompareAndSet("register", 1, 2), Ok(1)),
         ),
         (
             Registers(),
@@ -76,30 +76,30 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
             Exchange(Write("register", freeze({"a": ["x"], "b": 1})), Ok()),
         ),
         (Texts(), ("append", "a", "ok", None), Exchange(Append("text", "a"), Ok())),
-        (Lists(), ("read", None, "ok", [1, 2]), Exchange(Read("list"), Ok(((1, 2),)))),
+        (Lists(), ("read", None, "ok", [1, 2]), Exchange(Read("list"), Ok((1, 2)))),
         (Sets(), ("broadcast", 3, "ok", None), Exchange(Add("set", 3), Ok())),
-        (Sets(), ("remove", 3, "ok", False), Exchange(Remove("set", 3), Ok((False,)))),
-        (Sets(), ("contains", 3, "ok", True), Exchange(Contains("set", 3), Ok((True,)))),
+        (Sets(), ("remove", 3, "ok", False), Exchange(Remove("set", 3), Ok(False))),
+        (Sets(), ("contains", 3, "ok", True), Exchange(Contains("set", 3), Ok(True))),
         (Queues(), ("push", "a", "ok", "a"), Exchange(Enqueue("queue", "a"), Ok())),
-        (Queues(), ("pop", None, "ok", 3), Exchange(Dequeue("queue"), Ok((3,)))),
+        (Queues(), ("pop", None, "ok", 3), Exchange(Dequeue("queue"), Ok(3))),
         (Queues(), ("dequeue", None, "ok", None), Exchange(Dequeue("queue"), Ok())),
         (Counters(), ("add", 2, "ok", 2), Exchange(Increment("counter", 2), Ok())),
-        (Counters(), ("increment", None, "ok", 5), Exchange(Increment("counter", 1), Ok((5,)))),
+        (Counters(), ("increment", None, "ok", 5), Exchange(Increment("counter", 1), Ok(5))),
         (Counters(), ("dec", 2, "ok", 2), Exchange(Increment("counter", -2), Ok())),
         (
             Counters(),
             ("read", None, "ok", {"x": 1, "y": 0}),
-            Exchange(Txn("", (Read("x"), Read("y"))), Ok((1, 0))),
+            Exchange(Txn("", (Read("x"), Read("y"))), Ok(1, 0)),
         ),
-        (Locks(), ("lock", None, "ok", 17), Exchange(Acquire("lock", 0), Ok((17,)))),
+        (Locks(), ("lock", None, "ok", 17), Exchange(Acquire("lock", 0), Ok(17))),
         (Locks(), ("acquire", 2, "ok", 2), Exchange(Acquire("lock", 0, 2), Ok())),
         (
             Locks(),
             ("acquire", None, "ok", {"fence": 7}),
-            Exchange(Acquire("lock", 0), Ok((7,))),
+            Exchange(Acquire("lock", 0), Ok(7)),
         ),
         (Locks(), ("release", None, "ok", None), Exchange(Release("lock", 0), Ok())),
-        (Identifiers(), ("generate", None, "ok", "a-1"), Exchange(GenerateId("ids"), Ok(("a-1",)))),
+        (Identifiers(), ("generate", None, "ok", "a-1"), Exchange(GenerateId("ids"), Ok("a-1"))),
         (
             Banks(),
             ("transfer", {"from": 1, "to": 2, "amount": 3}, "ok", None),
@@ -108,63 +108,63 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
         (
             Banks(),
             ("read", None, "ok", {0: 10, 1: None}),
-            Exchange(Txn("", (Read("0"), Read("1"))), Ok((10, None))),
+            Exchange(Txn("", (Read("0"), Read("1"))), Ok(10, None)),
         ),
         (
             REGISTERS,
             ("read", [["r", "x", None], ["w", "y", 1]], "ok", [["r", "x", 4], ["w", "y", 1]]),
-            Exchange(Txn("", (Read("x"), Write("y", 1))), Ok((4,))),
+            Exchange(Txn("", (Read("x"), Write("y", 1))), Ok(4)),
         ),
         (
             LISTS,
             ("", [["append", 1, 2], ["r", 1, None]], "ok", [["append", 1, 2], ["r", 1, [7, 2]]]),
-            Exchange(Txn("", (Append("1", 2), Read("1"))), Ok(((7, 2),))),
+            Exchange(Txn("", (Append("1", 2), Read("1"))), Ok((7, 2))),
         ),
         (
             LISTS,
             ("txn", [["r", 1, None]], "ok", [["r", 1, None]]),
-            Exchange(Txn("", (Read("1"),)), Ok(((),))),
+            Exchange(Txn("", (Read("1"),)), Ok(())),
         ),
         (
             LISTS,
             ("insert", [5, [None, 7]], "ok", [5, [None, 7]]),
-            Exchange(Txn("", (Read("5.a"), Read("5.b"), Append("5.b", 7))), Ok(((), ()))),
+            Exchange(Txn("", (Read("5.a"), Read("5.b"), Append("5.b", 7))), Ok((), ())),
         ),
-        (Versions(), ("put", ["a", 3], "ok", ["a", 3]), Exchange(PUT, Ok((True,)))),
-        (Versions(), ("get", None, "ok", ["a", 3]), Exchange(Read("register"), Ok((("a", 3),)))),
-        (Versions(), ("get", None, "ok", None), Exchange(Read("register"), Ok((None,)))),
+        (Versions(), ("put", ["a", 3], "ok", ["a", 3]), Exchange(PUT, Ok(True))),
+        (Versions(), ("get", None, "ok", ["a", 3]), Exchange(Read("register"), Ok(("a", 3)))),
+        (Versions(), ("get", None, "ok", None), Exchange(Read("register"), Ok(None))),
         (
             Versions(),
             ("put", {"Value": "a", "Version": 3}, "ok", {"Err": "ErrVersion"}),
-            Exchange(PUT, Ok((False,))),
+            Exchange(PUT, Ok(False)),
         ),
         (
             Versions(),
             ("put", {"value": "a", "version": 3}, "ok", {"err": "ErrMaybe"}),
             Exchange(PUT, Ok()),
         ),
-        (Echoes(), ("echo", "a", "ok", "b"), Exchange(ECHO, Ok(("b",)))),
-        (Echoes(), ("echo", "a", "ok", {"echo": "b"}), Exchange(ECHO, Ok(("b",)))),
+        (Echoes(), ("echo", "a", "ok", "b"), Exchange(ECHO, Ok("b"))),
+        (Echoes(), ("echo", "a", "ok", {"echo": "b"}), Exchange(ECHO, Ok("b"))),
         (
             Logs(),
             ("send", [["send", 7, "a"]], "ok", [["send", 7, [4, "a"]]]),
-            Exchange(Txn("", (Send("7", "a"),)), Ok((4,))),
+            Exchange(Txn("", (Send("7", "a"),)), Ok(4)),
         ),
         (
             Logs(),
             ("send", ["x", "a"], "ok", ["x", [None, "a"]]),
-            Exchange(Txn("", (Send("x", "a"),)), Ok((None,))),
+            Exchange(Txn("", (Send("x", "a"),)), Ok(None)),
         ),
         (
             Logs(),
             ("poll", [["poll"]], "ok", [["poll", {"x": [[4, "a"], [5, "b"]]}]]),
-            Exchange(Txn("", (Poll("x"),)), Ok(((4, "a", 5, "b"),))),
+            Exchange(Txn("", (Poll("x"),)), Ok((4, "a", 5, "b"))),
         ),
         (Logs(), ("poll", None, "ok", {}), Exchange(Txn("", ()), Ok())),
         (
             Subkeys(),
             ("read", None, "ok", [3, [None, "3_1", "3_0"]]),
-            Exchange(Txn("", (Read("3.2"), Read("3.1"), Read("3.0"))), Ok((None, 1, 1))),
+            Exchange(Txn("", (Read("3.2"), Read("3.1"), Read("3.0"))), Ok(None, 1, 1)),
         ),
     ],
 )
@@ -199,7 +199,7 @@ def test_a_read_that_tells_nothing_is_left_out_and_says_why(codec: Codec, answer
 
 def test_a_read_of_nil_counts_where_nil_means_that_nothing_was_there() -> None:
     found = readings(NilIsAbsent(Registers()), ("read", None, "ok", None))
-    assert found == [Exchange(Read("register"), Ok((None,)))]
+    assert found == [Exchange(Read("register"), Ok(None))]
 
 
 def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
@@ -211,7 +211,7 @@ def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
     ) == [
         Exchange(Write("7", 1), Ok()),
         Exchange(CompareAndSet("8", 1, 2), Failed("failed")),
-        Exchange(Read("7"), Ok((1,))),
+        Exchange(Read("7"), Ok(1)),
     ]
     plain = readings(Registers(), ("write", [7, 1], "ok", [7, 1]), ("read", None, "fail", None))
     assert plain[0] == Exchange(Write("register", freeze([7, 1])), Ok())
@@ -219,7 +219,7 @@ def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
 
 def test_a_drain_is_as_many_dequeues_as_it_answers() -> None:
     taken = readings(Queues(), ("drain", None, "ok", [5, 6]))
-    assert taken == [Exchange(Dequeue("queue"), Ok((5,))), Exchange(Dequeue("queue"), Ok((6,)))]
+    assert taken == [Exchange(Dequeue("queue"), Ok(5)), Exchange(Dequeue("queue"), Ok(6))]
 
 
 def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
@@ -232,7 +232,7 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
     ) == [
         Exchange(Write("9.1", 1), Ok()),
         Exchange(Write("9.2", 1), Indeterminate("unknown")),
-        Exchange(snapshot, Ok((None, 1))),
+        Exchange(snapshot, Ok(None, 1)),
     ]
 
 
@@ -322,6 +322,6 @@ def test_versions_may_come_with_their_keys() -> None:
     )
     for each in (calls, beside, named):
         assert readings(Versions(), *each) == [
-            Exchange(Put("k", "a", 3), Ok((True,))),
-            Exchange(Read("k"), Ok((("a", 4),))),
+            Exchange(Put("k", "a", 3), Ok(True)),
+            Exchange(Read("k"), Ok(("a", 4))),
         ]

@@ -68,7 +68,7 @@ def spoiled(events: list[Event], how: str) -> list[Event]:
             values = event.outcome.values
             if observes(calls[event.op], event.outcome) and values:
                 wrong = {"nil": None, "empty": (), "number": 10**6}[how]
-                events[at] = structs.replace(event, outcome=Ok((wrong, *values[1:])))
+                events[at] = structs.replace(event, outcome=Ok(wrong, *values[1:]))
     return events
 
 

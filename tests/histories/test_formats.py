@@ -68,8 +68,8 @@ def test_jepsen_edn_is_read_call_by_call(tmp_path: Path) -> None:
     assert reading.format == "jepsen-edn"
     assert calls(reading) == [
         (0, Write("register", 2), Ok()),
-        (1, Read("register"), Ok((2,))),
-        (2, CompareAndSet("register", 2, 3), Ok((2,))),
+        (1, Read("register"), Ok(2)),
+        (2, CompareAndSet("register", 2, 3), Ok(2)),
         (2, CompareAndSet("register", 9, 1), Failed("precondition no match")),
         (3, Write("register", 4), Indeterminate("timeout")),
         (5, Read("register"), Indeterminate("no completion was recorded")),
@@ -198,7 +198,7 @@ def test_the_logs_of_porcupines_tests_are_read_and_nil_is_an_answer(tmp_path: Pa
     )
     assert reading.format == "porcupine-log"
     assert calls(reading) == [
-        (0, Read("register"), Ok((None,))),
+        (0, Read("register"), Ok(None)),
         (1, CompareAndSet("register", 1, 2), Indeterminate("timed-out")),
     ]
 
@@ -232,7 +232,7 @@ def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
     reading = read_text(tmp_path / "operations.json", json.dumps(OPERATIONS), Texts())
     assert reading.format == "porcupine-json"
     expected: list[tuple[object, ...]] = [
-        (4, Read("x"), Ok(("a",)), 5, 15),
+        (4, Read("x"), Ok("a"), 5, 15),
         (3, Write("x", "a"), Ok(), 10, 20),
         (4, Append("y", "b"), Indeterminate("ErrMaybe"), 15, FOREVER),
     ]
@@ -270,7 +270,7 @@ def test_porcupines_page_is_read(is_new: bool, tmp_path: Path) -> None:
     assert reading.format == "porcupine-page"
     assert calls(reading) == [
         (0, Write("x", "a, (b"), Ok()),
-        (1, Read("x"), Ok(("a, (b",))),
+        (1, Read("x"), Ok("a, (b")),
         (2, Append("x", "c"), Ok()),
     ]
     assert [(op.invoked, op.completed) for op in reading.history.ops] == [
@@ -288,8 +288,8 @@ def test_steps_of_isolation_checkers_are_transactions(tmp_path: Path) -> None:
     )
     assert reading.format == "isolation-text"
     assert calls(reading) == [
-        (0, Txn("", (Read("7"), Write("7", 5))), Ok((None,))),
-        (1, Txn("", (Read("7"),)), Ok((5,))),
+        (0, Txn("", (Read("7"), Write("7", 5))), Ok(None)),
+        (1, Txn("", (Read("7"),)), Ok(5)),
         (1, Txn("", (Write("8", 6),)), Failed("failed")),
         (0, Txn("", (Write("8", 7),)), Ok()),
     ]
@@ -468,11 +468,11 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
     assert quick.faults == general.faults
     assert len(quick.faults) == 1
     assert [op.outcome for op in quick.ops] == [
-        Ok(((1,),)),
+        Ok((1,)),
         Indeterminate("timeout 5"),
         Failed("aborted"),
         Ok(),
-        Ok((("a", 2), ())),
+        Ok(("a", 2), ()),
     ]
 
 

@@ -76,7 +76,7 @@ def test_laws_accept_an_ordinary_history() -> None:
             an_op(1, process=1, invoked=5, completed=6, call=Read("x")), "values", id="no answer"
         ),
         pytest.param(
-            an_op(1, process=1, invoked=5, completed=6, outcome=Ok((1,))), "values", id="answer"
+            an_op(1, process=1, invoked=5, completed=6, outcome=Ok(1)), "values", id="answer"
         ),
     ],
 )
@@ -187,7 +187,7 @@ def test_a_million_ops_fit_into_a_gibibyte() -> None:
             index=index,
             process=ProcessId(index % 10),
             call=CompareAndSet(f"key{index // 100}", 10**6 + index, 10**7 + index),
-            outcome=Ok((10**6 + index,)),
+            outcome=Ok(10**6 + index),
             invoked=Nanos(10**9 + index * 1000),
             completed=Nanos(10**9 + index * 1000 + 900),
         )

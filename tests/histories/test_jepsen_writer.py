@@ -46,7 +46,7 @@ def history_of(*answers: Ok | Failed | Indeterminate) -> History:
 
 
 def test_lines_are_those_of_jepsens_store() -> None:
-    history = history_of(Ok(), Ok((1,)), Ok((7,)), Indeterminate("time-out"))
+    history = history_of(Ok(), Ok(1), Ok(7), Indeterminate("time-out"))
     lines = list(jepsen_edn(history))
     assert lines[0] == '{:f :write, :index 0, :process 0, :time 0, :type :invoke, :value ["x" 1]}'
     assert '{:f :read, :index 4, :process 1, :time 15, :type :ok, :value ["x" 1]}' in lines
@@ -58,13 +58,13 @@ def test_lines_are_those_of_jepsens_store() -> None:
 
 
 def test_faults_survive(tmp_path: Path) -> None:
-    history = history_of(Ok(), Ok((1,)), Ok((7,)), Indeterminate("time-out"))
+    history = history_of(Ok(), Ok(1), Ok(7), Indeterminate("time-out"))
     again = read_back(history, tmp_path / "history.edn", Registers()).history
     assert again.faults == history.faults
 
 
 def test_a_violation_survives(tmp_path: Path) -> None:
-    history = history_of(Ok(), Ok((3,)), Ok((1,)), Indeterminate("time-out"))
+    history = history_of(Ok(), Ok(3), Ok(1), Indeterminate("time-out"))
     (checker,) = (c for c in all_checkers(workload("register")) if c.name == "linearizable")
     assert isinstance(judge(checker, history, Budget()), Invalid)
     again = read_back(history, tmp_path / "history.edn", Registers()).history

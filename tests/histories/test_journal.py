@@ -283,9 +283,9 @@ def test_reads_of_a_read_only_value_survive(tmp_path: Path) -> None:
     with JournalWriter(path) as writer:
         writer.write(Invoked(time=Nanos(0), op=0, process=ProcessId(0), call=Read("k")))
         writer.write(
-            Completed(time=Nanos(1), op=0, process=ProcessId(0), outcome=Ok(((1, "a", None),)))
+            Completed(time=Nanos(1), op=0, process=ProcessId(0), outcome=Ok((1, "a", None)))
         )
-    assert history_of(read_journal(path)).ops[0].outcome == Ok(((1, "a", None),))
+    assert history_of(read_journal(path)).ops[0].outcome == Ok((1, "a", None))
 
 
 def test_a_line_of_endless_brackets_is_told_and_not_followed(tmp_path: Path) -> None:

@@ -74,9 +74,9 @@ def test_times_in_seconds_are_read() -> None:
 def test_calls_and_outcomes_in_words() -> None:
     cas = CompareAndSet("x", 1, True)
     assert describe_call(cas) == "cas x 1 -> true"
-    assert describe_outcome(cas, Ok((1,))) == "swapped"
-    assert describe_outcome(cas, Ok((True,))) == "saw true"
-    assert describe_outcome(Read("x"), Ok((None,))) == "-> nil"
+    assert describe_outcome(cas, Ok(1)) == "swapped"
+    assert describe_outcome(cas, Ok(True)) == "saw true"
+    assert describe_outcome(Read("x"), Ok(None)) == "-> nil"
     assert describe_outcome(Write("x", 1), Failed("two\nlines")) == "failed (two lines)"
     assert describe_outcome(Write("x", 1), Indeterminate("")) == "unknown"
     assert describe_value(("a", 1, None)) == '["a", 1, nil]'

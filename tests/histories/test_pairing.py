@@ -126,7 +126,7 @@ def test_faults_become_windows_and_unended_ones_last_until_the_end() -> None:
         pytest.param([invoked(0, 1, process=-1)], 2, "process", id="negative process"),
         pytest.param([invoked(0, 1, process=2**63)], 2, "process", id="large process"),
         pytest.param(
-            [invoked(0, 1), completed(0, 2, outcome=Ok((1,)))], 3, "outcome.values", id="answers"
+            [invoked(0, 1), completed(0, 2, outcome=Ok(1))], 3, "outcome.values", id="answers"
         ),
         pytest.param([ended(0, 1)], 2, "fault", id="fault ended first"),
         pytest.param([began(0, 1), began(0, 2)], 3, "fault", id="fault began twice"),

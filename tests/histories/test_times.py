@@ -67,7 +67,7 @@ def test_float_seconds_in_memory_become_nanoseconds(count: int) -> None:
             index=at,
             process=ProcessId(0),
             call=Read("x"),
-            outcome=Ok((1,)),
+            outcome=Ok(1),
             invoked=cast("Nanos", at / 1000),
             completed=cast("Nanos", (at + 0.5) / 1000),
         )

@@ -83,7 +83,7 @@ def history(*exchanges: tuple[Any, Any]) -> History:
 
 
 def ok(*answers: Any) -> Ok:
-    return Ok(answers)
+    return Ok(*answers)
 
 
 def events_of(made: History) -> list[Event]:

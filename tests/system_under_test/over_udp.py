@@ -61,12 +61,12 @@ class Client:
     def call(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok((self.ask(key),))
+                return Ok(self.ask(key))
             case Write(key=key, value=value):
                 self.ask(key, value)
                 return Ok()
             case CompareAndSet(key, expected, value):
-                return Ok((self.ask(key, value, expected),))
+                return Ok(self.ask(key, value, expected))
             case _:
                 raise NotImplementedError(call)
 

@@ -83,7 +83,7 @@ class Client:
     async def call(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok((await self.ask(int(key[1:])),))
+                return Ok(await self.ask(int(key[1:])))
             case Add(key=key, element=int(element)):
                 await self.ask(int(key[1:]), element)
                 return Ok()

@@ -68,8 +68,8 @@ async def test_a_call_is_made_in_steps(
     call: Call, values: tuple[object, ...], changes: dict[str, object]
 ) -> None:
     plain, later = Table(), Table()
-    assert in_steps(call, plain.take) == Ok(values)  # type: ignore[arg-type]
-    assert await in_steps(call, later.take_later) == Ok(values)  # type: ignore[arg-type]
+    assert in_steps(call, plain.take) == Ok(*values)
+    assert await in_steps(call, later.take_later) == Ok(*values)
     assert plain.rows == later.rows == {**Table().rows, **changes}
 
 

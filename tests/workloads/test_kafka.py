@@ -60,7 +60,7 @@ class Broker:
         assert isinstance(call, Txn)
         number = next(self.numbers)
         values = tuple(value for step in call.micro for value in self.apply(step, number))
-        return Nanos(10 + number % 7), Ok(values) if number % 50 else Indeterminate("lost")
+        return Nanos(10 + number % 7), Ok(*values) if number % 50 else Indeterminate("lost")
 
     def apply(self, step: Micro, number: int) -> tuple[Value, ...]:
         match step:

@@ -35,7 +35,7 @@ class Locks:
             case Acquire(key=key, owner=owner) if is_free:
                 self._held[key] = owner, now + self._lease_ns
                 self._token += 1
-                return Ok((self._token,))
+                return Ok(self._token)
             case Release(key=key, owner=owner) if holder == owner and not is_free:
                 del self._held[key]
                 return Ok()

@@ -30,8 +30,8 @@ def played(chosen: Workload, calls: int = 1_000) -> list[SimulatedCall]:
 
 def answer(call: Call) -> Ok:
     if isinstance(call, Txn):
-        return Ok((None,) * len(call.micro))
-    return Ok((None,)) if isinstance(call, Read | CompareAndSet) else Ok()
+        return Ok(*((None,) * len(call.micro)))
+    return Ok(None) if isinstance(call, Read | CompareAndSet) else Ok()
 
 
 def test_counters_also_go_down_if_they_are_told_to() -> None:

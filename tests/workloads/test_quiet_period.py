@@ -34,7 +34,7 @@ def run_of(options: RunOptions, *, refuses: bool = False) -> Run:
 
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
         del process
-        yield MS, Failed("no") if refuses else Ok((now,) if isinstance(call, Read) else ())
+        yield MS, Failed("no") if refuses else Ok(*((now,) if isinstance(call, Read) else ()))
 
     return Run(driver_of(options, workload_of(options), plan_faults(options)), client).run()
 

@@ -51,14 +51,14 @@ class Store:
         held = self.values.get(call.key)
         match call:
             case Read():
-                return Ok((held,))
+                return Ok(held)
             case Write(value=value):
                 self.values[call.key] = value
                 return Ok()
             case CompareAndSet(expected=expected, replacement=replacement):
                 if held == expected:
                     self.values[call.key] = replacement
-                return Ok((held,))
+                return Ok(held)
             case _:
                 raise AssertionError(f"not of this workload: {call}")
 
@@ -151,7 +151,7 @@ def test_a_stale_read_on_one_key_of_many_is_found_and_the_key_named() -> None:
         and one.outcome.values != (None,)
         and one.invoked > 1_000
     )
-    done[at] = stale._replace(outcome=Ok((None,)))
+    done[at] = stale._replace(outcome=Ok(None))
     verdict = judged(done)
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies

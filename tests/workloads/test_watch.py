@@ -38,13 +38,13 @@ class Store:
                 seen = [event for event in self._events if event[0] == log and event[1] >= first]
                 if self._forgets and self._watches % RECONNECTED == 0:
                     seen = seen[1:]
-                return Nanos(MS), Ok((tuple(part for event in seen for part in event[1:]),))
+                return Nanos(MS), Ok(tuple(part for event in seen for part in event[1:]))
             case Txn(micro=sends):
                 self._revision += 1
                 for send in sends:
                     assert isinstance(send, Send)
                     self._events.append((send.key, self._revision, send.element))
-                return Nanos(MS), Ok((self._revision,) * len(sends))
+                return Nanos(MS), Ok(*((self._revision,) * len(sends)))
             case _:
                 raise NotImplementedError(call)
 

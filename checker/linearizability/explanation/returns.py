@@ -151,4 +151,4 @@ def _certain(op: Op) -> Ok:
     """Return the outcome that a write or compare-and-set has if it installed its value."""
     if isinstance(op.outcome, Ok):
         return op.outcome
-    return Ok((op.call.expected,)) if isinstance(op.call, CompareAndSet) else Ok()
+    return Ok(op.call.expected) if isinstance(op.call, CompareAndSet) else Ok()

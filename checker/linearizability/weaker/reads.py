@@ -213,7 +213,7 @@ def _without(exempt: Mapping[str, int], history: History) -> Observations:
     ``exempt`` maps each reason for not judging a read to the number of such reads.
     """
     observed = answers_in(history)
-    untold = sum(op.outcome == Ok((UNTOLD,)) for op in history.ops)
+    untold = sum(op.outcome == Ok(UNTOLD) for op in history.ops)
     exempt = {**exempt, "refusals of a compare-and-set that name no value": untold}
     left_out = tuple((reason, count) for reason, count in exempt.items() if count)
     if not left_out:

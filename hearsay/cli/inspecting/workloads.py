@@ -77,7 +77,7 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
 
 
 def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
-    """Return the workloads of ``system`` by name, and its ``default_options``."""
+    """Return the workloads of ``system`` by name, and its ``Defaults.options``."""
     if not system:
         return dict(WORKLOADS), {}
     from hearsay.driver.system_file import load_system  # noqa: PLC0415  It is slow to import.

@@ -202,7 +202,7 @@ def outcome_of(call: Call, ending: Ending) -> Outcome:
             return _ok(call, values)
         case CallAnswered(reply=Values(values=(held,))) if isinstance(call, Contains):
             elements = held if isinstance(held, tuple) else ()
-            return Ok((_stored(call.element) in elements,))
+            return Ok(_stored(call.element) in elements)
         case CallAnswered(reply=Values(values=values)) if isinstance(call, Txn):
             return _ok(call, values)
         case CallAnswered(reply=LogEntries() as page) if isinstance(call, Read):
@@ -223,14 +223,14 @@ def _executed(
     refused = [result.reason for result in results if isinstance(result, core.Refused)]
     match call, results:
         case Put(), (core.Refused(reason=reason),) if reason.endswith(_NOT_A_LIST):
-            return Ok((False,))
+            return Ok(False)
         case Put(), (core.Executed(values=()),):
-            return Ok((True,))
+            return Ok(True)
         case _, (core.Refused(reason=reason),):
             return Failed(reason)
         case Acquire(), (core.Executed(values=(held,)),):
             # The log index only grows, so it can be the fencing token (Kleppmann 2016).
-            return Ok((position.index,)) if held is None else Failed(f"held by {held}")
+            return Ok(position.index) if held is None else Failed(f"held by {held}")
         case Release(owner=owner), (core.Executed(values=(held,)),):
             return Ok() if held == owner else Failed(f"held by {held}")
         case Transfer(), (core.Executed(), core.Executed()):
@@ -261,7 +261,7 @@ def _log_read(page: LogEntries) -> Outcome:
         elements = [_element(json.loads(command.json)) for command in raw]  # type: ignore[union-attr]
     except (AttributeError, ValueError, TypeError, KeyError):
         return Indeterminate("malformed answer: a log entry is not in this workload's format")
-    return Ok(((page.compacted.commands, *elements),))
+    return Ok((page.compacted.commands, *elements))
 
 
 def _element(entry: dict[str, Any]) -> Any:
@@ -285,9 +285,9 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
     if not answers_with(call, len(values)):
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
-        return Ok(values)
+        return Ok(*values)
     answered = (step for step in call.micro if isinstance(step, Read | Send | Poll | ListCommitted))
-    return Ok(tuple(_step_result(step, held) for step, held in zip(answered, values, strict=True)))
+    return Ok(*(_step_result(step, held) for step, held in zip(answered, values, strict=True)))
 
 
 def _step_result(step: Read | Send | Poll | ListCommitted, held: core.Value) -> Value:

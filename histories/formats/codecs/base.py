@@ -158,7 +158,7 @@ class Objects:
 
 def answered_with(call: Call, *values: Value) -> tuple[Reading]:
     """Return the one operation in which ``call`` returned ``values``."""
-    return (Exchange(call, Ok(values)),)
+    return (Exchange(call, Ok(*values)),)
 
 
 def unused_answer(given: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:

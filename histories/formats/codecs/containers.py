@@ -168,7 +168,7 @@ class Queues(Objects):
             yield Exchange(Dequeue(key), Ok())
         if isinstance(taken, list) and answered is not None and answered.type != "fail":
             # Even a drain of unknown outcome may say what it received before it broke off.
-            yield from (Exchange(Dequeue(key), Ok((scalar(element),))) for element in taken)
+            yield from (Exchange(Dequeue(key), Ok(scalar(element))) for element in taken)
         if given != taken:
             yield from unused_argument(given, asked)
 

@@ -47,7 +47,7 @@ class Counters(Objects):
         match answered:
             case HistoryEntry(type="ok", value=dict() as sums) if tells_sums:
                 reads = tuple(Read(in_words(key)) for key in sums)
-                yield Exchange(Txn("", reads), Ok(tuple(map(scalar, map(number, sums.values())))))
+                yield Exchange(Txn("", reads), Ok(*map(scalar, map(number, sums.values()))))
                 named = asked.value if isinstance(asked.value, list | dict) else [asked.value]
                 if not {read.key for read in reads}.issuperset(map(in_words, named)):
                     yield from unused_argument(asked.value, asked)

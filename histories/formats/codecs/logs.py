@@ -106,7 +106,7 @@ class Logs:
                 # The consumer got nothing from any of the logs that it reads.
                 polls = [Poll(log, start) for log, start in starts.items()]
                 seen = [()] * len(polls)
-            yield Exchange(Txn(STORE, (*steps, *polls)), Ok((*offsets, *seen)))
+            yield Exchange(Txn(STORE, (*steps, *polls)), Ok(*offsets, *seen))
             if asked.value is not None and asked is not answered:
                 yield from _not_repeated(asked, entry, steps)
             return
@@ -169,7 +169,7 @@ def _of_offsets(entry: HistoryEntry, answered: HistoryEntry | None) -> Exchange:
                     entry,
                 )
     is_ok = answered is not None and answered.type == "ok"
-    outcome = Ok(tuple(listed)) if is_ok else outcome_without_answer(answered)
+    outcome = Ok(*listed) if is_ok else outcome_without_answer(answered)
     return Exchange(Txn(STORE, tuple(steps)), outcome)
 
 

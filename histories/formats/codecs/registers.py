@@ -182,13 +182,13 @@ class Registers(Objects):
     ) -> Iterator[Reading]:
         """Yield the operations of a delete, which may answer whether the key was there."""
         if output is False:
-            yield Exchange(Read(call.key), Ok((None,)))
+            yield Exchange(Read(call.key), Ok(None))
             return
         yield Exchange(call, Ok())
         if output is True and entry.returned:
             yield WAS_THERE
             if self.absent is None:  # A text may be there, and yet be empty.
-                yield Exchange(CompareAndSet(call.key, None, None), Ok((UNTOLD,)))
+                yield Exchange(CompareAndSet(call.key, None, None), Ok(UNTOLD))
         yield from unused_answer(given, output, entry)
 
 

@@ -119,7 +119,7 @@ class Transactions:
         ):
             raise Unreadable("the completion and the invocation have different steps", answered)
         seen = (self._seen(step, answered) for step in steps if step[0] in _READS)
-        yield Exchange(txn, Ok(tuple(seen)))
+        yield Exchange(txn, Ok(*seen))
         for step, ended in zip(meant_steps, steps, strict=False):
             if step[0] in _READS and step[2:] not in ([], [None], [[]], ended[2:]):
                 yield from unused_argument(step[2], asked)
@@ -261,7 +261,7 @@ def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exc
             seen.append(output.seen or ())
         else:
             return None
-    return Exchange(Txn(STORE, tuple(micro)), Ok(tuple(seen)))
+    return Exchange(Txn(STORE, tuple(micro)), Ok(*seen))
 
 
 LISTS: Final = Transactions(("append",))

@@ -91,7 +91,7 @@ class UserCalls:
                 if answered is None or answered.type != "ok":
                     yield Exchange(call, outcome_without_answer(answered))
                 else:
-                    yield Exchange(call, Ok(self._answers(asked, answered)))
+                    yield Exchange(call, Ok(*self._answers(asked, answered)))
             except NotAValue as error:
                 raise Unreadable(str(error), asked) from error
             used.update(fields)

@@ -89,21 +89,21 @@ class Versions(Objects):
                 return Exchange(call, Ok())
             mismatch = "errversion" if answered.type == "info" else "version"
             if mismatch in error or "nokey" in error:
-                return Exchange(call, Ok((False,)))
+                return Exchange(call, Ok(False))
             if answered.type != "ok":
                 return Exchange(call, outcome_without_answer(answered))
             if error.strip() not in ("", "ok"):
                 raise Unreadable(f"a put ends :ok, but with the error {error.strip()!r}", answered)
-            return Exchange(call, Ok((output is not False,)))
+            return Exchange(call, Ok(output is not False))
         if "nokey" in error:
-            return Exchange(call, Ok((None,)))
+            return Exchange(call, Ok(None))
         if answered.type != "ok":
             return Exchange(call, outcome_without_answer(answered))
         match _pair(output):
             case None if output is None:
-                return Exchange(call, Ok((None,)))
+                return Exchange(call, Ok(None))
             case (value, version) if is_integer(version):
-                return Exchange(call, Ok(((scalar(value), version) if version else None,)))
+                return Exchange(call, Ok((scalar(value), version) if version else None))
             case _:
                 return NO_VERSION
 

@@ -38,7 +38,7 @@ Opener: TypeAlias = Callable[[socket.socket], str | None]
 
 
 class ProxyLayer(LinkLayer):
-    """All proxies of a cluster.  Systems use it to implement ``Partitionable``.
+    """All proxies of a cluster.
 
     Each node has one proxy for each of its callers: every other node, and the clients together. A
     proxy's connections use two links: one for requests, and the opposite one for answers. So a

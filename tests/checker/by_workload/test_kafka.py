@@ -138,13 +138,13 @@ def played(rng: random.Random, *, forgets: bool) -> History:
         log = logs[key]
         if rng.random() < 0.5:
             offset = log[-1][0] + rng.choice((1, 1, 3)) if log else 0
-            call, answer = Txn("", (Send(key, at),)), Ok((offset,))
+            call, answer = Txn("", (Send(key, at),)), Ok(offset)
             if not (forgets and at % 10 == 0 and len(log) > 2):
                 log.append((offset, at))
         else:
             start = positions.get((process, key), 0)
             seen = [message for message in log if message[0] >= start][: rng.randint(1, 5)]
-            call, answer = Txn("", (Poll(key, start),)), Ok((tuple(p for m in seen for p in m),))
+            call, answer = Txn("", (Poll(key, start),)), Ok(tuple(p for m in seen for p in m))
             positions[process, key] = seen[-1][0] + 1 if seen else start
         ops.append(op_of(at, process, call, answer, (2 * at, 2 * at + 1)))
     return History.of(ops)

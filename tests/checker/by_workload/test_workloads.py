@@ -375,7 +375,7 @@ def test_reads_of_a_correct_counter_are_always_within_bounds(seed: int) -> None:
     def answer(call: Call) -> Ok:
         nonlocal total
         total += call.by if isinstance(call, Increment) else 0
-        return Ok((total,)) if isinstance(call, Read) else Ok()
+        return Ok(total) if isinstance(call, Read) else Ok()
 
     history = simulated(rng, call, answer)
     assert isinstance(CounterChecker().check(history, Budget()), Valid)
@@ -397,7 +397,7 @@ def test_a_correct_set_is_valid_and_one_that_forgets_is_not(seed: int) -> None:
             return Ok()
         if forgets and len(members) > 3:
             del members[0]
-        return Ok((tuple(rng.sample(members, len(members))),))
+        return Ok(tuple(rng.sample(members, len(members))))
 
     history = simulated(rng, call, answer, ops=80)
     verdict = SetFullChecker().check(history, Budget())
@@ -419,7 +419,7 @@ def test_a_drained_queue_is_valid_in_any_order_and_one_that_drops_is_not(seed: i
             if not drops or call.element != 7:
                 inside.append(call.element)
             return Ok()
-        return Ok((inside.pop(rng.randrange(len(inside))),)) if inside else Ok()
+        return Ok(inside.pop(rng.randrange(len(inside)))) if inside else Ok()
 
     history = simulated(rng, call, answer, ops=70, processes=1)
     verdict = TotalQueueChecker().check(history, Budget())

@@ -280,7 +280,7 @@ def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: st
     shape = Shape(ops=4000, processes=5, values=5, unknown=0.02, failed=0.0)
     ops = list(correct_history(random.Random(4), shape).ops)
     read = next(op for op in ops[3800:] if isinstance(op.call, Read) and isinstance(op.outcome, Ok))
-    ops[read.index] = replace(read, outcome=Ok((77,)))
+    ops[read.index] = replace(read, outcome=Ok(77))
     if value != "made up":
         among = ops[2000:] if value == "stale" else ops[3900:]
         write = next(

@@ -47,7 +47,7 @@ def few_answered(rng: random.Random) -> list[Op]:
     if rng.random() < 0.5:
         until = Nanos(answers[0].completed + rng.randrange(8))
         answers[0] = replace_fields(
-            answers[0], process=ProcessId(20_000), call=call(), outcome=Ok((1,)), completed=until
+            answers[0], process=ProcessId(20_000), call=call(), outcome=Ok(1), completed=until
         )
     ops = [
         replace_fields(op, invoked=Nanos(10_000 + rng.randrange(8))) if rng.random() < 0.3 else op

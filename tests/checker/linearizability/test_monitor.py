@@ -77,7 +77,7 @@ def test_a_stale_read_is_reported_while_the_run_goes_on() -> None:
     monitor.record_invocation(ProcessId(0), Write("x", 1), Nanos(1))
     assert monitor.record_completion(ProcessId(0), Ok(), Nanos(2)) is None
     monitor.record_invocation(ProcessId(1), Read("x"), Nanos(3))
-    assert monitor.record_completion(ProcessId(1), Ok((None,)), Nanos(4)) is None, (
+    assert monitor.record_completion(ProcessId(1), Ok(None), Nanos(4)) is None, (
         "a call may begin now"
     )
     anomaly = monitor.record_invocation(ProcessId(0), Write("y", 1), Nanos(5))
@@ -90,7 +90,7 @@ def test_monitor_does_not_report_what_a_call_in_flight_may_still_explain() -> No
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
     monitor.record_invocation(ProcessId(0), Write("x", 1), Nanos(1))
     monitor.record_invocation(ProcessId(1), Read("x"), Nanos(2))
-    assert monitor.record_completion(ProcessId(1), Ok((1,)), Nanos(3)) is None
+    assert monitor.record_completion(ProcessId(1), Ok(1), Nanos(3)) is None
     assert monitor.record_completion(ProcessId(0), Indeterminate("timed out"), Nanos(9)) is None
     assert monitor.record_invocation(ProcessId(1), Read("x"), Nanos(10)) is None
 

@@ -51,7 +51,7 @@ def touching_history(rng: random.Random) -> History:
     now = rng.randrange(3)
     for _ in range(rng.randrange(2, 4)):
         ends = now + rng.randrange(2)
-        planned.append((now, 9, ends, Read("x"), Ok((rng.choice((1, 2)),))))
+        planned.append((now, 9, ends, Read("x"), Ok(rng.choice((1, 2)))))
         now = ends + rng.randrange(2)
     planned.sort(key=lambda op: op[0])
     return History(

@@ -67,13 +67,13 @@ def test_more_than_sixty_four_operations_at_once() -> None:
         op_of(number, number, Write("x", number), Ok(), (number, 10_000)) for number in range(150)
     ]
     ops += [
-        op_of(150 + number, 1000, Read("x"), Ok((value,)), (1000 + 2 * number, 1001 + 2 * number))
+        op_of(150 + number, 1000, Read("x"), Ok(value), (1000 + 2 * number, 1001 + 2 * number))
         for number, value in enumerate((3, 149, 70, 66))
     ]
     found = search_window(ops, MODEL, Budget(), traced=True)
     assert isinstance(found, Linearizable)
     assert is_linearization(found.order().tolist(), ops, MODEL)
-    again = op_of(154, 1000, Read("x"), Ok((149,)), (2000, 2001))
+    again = op_of(154, 1000, Read("x"), Ok(149), (2000, 2001))
     assert isinstance(search_window([*ops, again], MODEL, Budget()), SearchCounterexample)
 
 
@@ -138,7 +138,7 @@ def hard_sums() -> History:
         for number in range(10)
     ]
     # The counter holds 20 plus a sum of distinct powers of three, which is never 22.
-    ops.append(op_of(40, 100, Read("x"), Ok((22,)), (200, 201)))
+    ops.append(op_of(40, 100, Read("x"), Ok(22), (200, 201)))
     return History.of(ops)
 
 
@@ -186,7 +186,7 @@ def test_a_bad_stretch_is_bad_far_into_a_wide_history() -> None:
     shape = Shape(ops=3000, processes=14, values=3, unknown=0.0, failed=0.0)
     history = correct_history(random.Random(3), shape)
     end = history.ops[-1].invoked + 10**6
-    calls: list[tuple[Call, Ok]] = [(Write("k0", 1), Ok()), (Read("k0"), Ok((2,)))]
+    calls: list[tuple[Call, Ok]] = [(Write("k0", 1), Ok()), (Read("k0"), Ok(2))]
     calls.append((Write("k0", 2), Ok()))
     bad = [
         op_of(3000 + number, 5000, call, outcome, (end + 2 * number, end + 2 * number + 1))
@@ -255,9 +255,9 @@ def test_evidence_from_a_stretch_is_bad_by_itself_and_small(histories: int) -> N
 def test_the_elements_of_a_set_share_a_search(
     wrong: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    steps: list[tuple[Call, Ok]] = [(Contains("x", n), Ok((n == wrong,))) for n in range(64)]
+    steps: list[tuple[Call, Ok]] = [(Contains("x", n), Ok(n == wrong)) for n in range(64)]
     steps += [(Add("x", n), Ok()) for n in range(64)]
-    steps += [(Remove("x", n), Ok((True,))) for n in range(0, 64, 2)]
+    steps += [(Remove("x", n), Ok(True)) for n in range(0, 64, 2)]
     history = History.of(
         op_of(at, 0, call, outcome, (at, at + 1)) for at, (call, outcome) in enumerate(steps)
     )

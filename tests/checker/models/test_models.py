@@ -103,7 +103,7 @@ def first_refusal(name: str, initial: Scalar, script: Script) -> int | None:
     model = MODELS[name](initial)
     state = model.initial
     for number, (call, values) in enumerate(script):
-        state = model.step(state, call, Ok(values))  # type: ignore[arg-type]
+        state = model.step(state, call, Ok(*values))
         if isinstance(state, Inconsistent):
             return number
         assert model.describe(state)

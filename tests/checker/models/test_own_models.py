@@ -109,7 +109,7 @@ class JobsInObject(Model[Desk]):
         return desk, answer
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return isinstance(call, Count) or outcome == Ok((False,))
+        return isinstance(call, Count) or outcome == Ok(False)
 
 
 class LossyJobs(Jobs):
@@ -151,7 +151,7 @@ def random_jobs(rng: random.Random, size: int, wrong: float) -> History:
                 ops.append(Op(index=len(ops), process=process, call=call, outcome=unknown, **times))
             case [_, at]:
                 jobs, answer = Jobs().apply(jobs[rng.random() < wrong :], ops[at].call)
-                client.append(Ok((freeze(answer),)))
+                client.append(Ok(freeze(answer)))
             case [process, at, outcome]:
                 is_lost = rng.random() < 1 / size
                 if not is_lost:
@@ -170,7 +170,7 @@ def anomaly_of(verdict: Verdict) -> Anomaly:
 def serial(*exchanges: tuple[Call, object]) -> History:
     times: Any = [{"invoked": 2 * at, "completed": 2 * at + 1} for at in range(len(exchanges))]
     return History.of(
-        Op(index=at, call=call, outcome=Ok((freeze(answer),)), **{"process": 0, **times[at]})
+        Op(index=at, call=call, outcome=Ok(freeze(answer)), **{"process": 0, **times[at]})
         for at, (call, answer) in enumerate(exchanges)
     )
 
@@ -239,7 +239,7 @@ def test_evidence_against_sequential_consistency_leaves_out_what_does_not_matter
 def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None:
     ops = list(random_jobs(random.Random(2), 600, 0).ops)
     late = next(op for op in ops[550:] if op.call == Take() and isinstance(op.outcome, Ok))
-    ops[late.index] = replace_fields(late, outcome=Ok(("tmp",)))
+    ops[late.index] = replace_fields(late, outcome=Ok("tmp"))
     anomaly = anomaly_of(check(History.of(ops), Jobs()))
     assert anomaly.culprit == late.index
     assert len(anomaly.evidence) == 2

@@ -18,16 +18,16 @@ CAS = CompareAndSet("x", 1, 2)
 @pytest.mark.parametrize(
     ("state", "call", "outcome", "after"),
     [
-        (ONE, Read("x"), Ok((1,)), ONE),
+        (ONE, Read("x"), Ok(1), ONE),
         (ONE, Read("x"), None, ONE),
         (ONE, Write("x", 2), Ok(), TWO),
         (ONE, Write("x", 2), None, TWO),
-        (ONE, CAS, Ok((1,)), TWO),
+        (ONE, CAS, Ok(1), TWO),
         (ONE, CAS, None, TWO),
-        (TWO, CAS, Ok((2,)), TWO),
+        (TWO, CAS, Ok(2), TWO),
         (TWO, CAS, None, TWO),
         ((bool, True), CAS, None, (bool, True)),
-        ((bool, True), CAS, Ok((True,)), (bool, True)),
+        ((bool, True), CAS, Ok(True), (bool, True)),
         ((float, 1.0), CAS, None, (float, 1.0)),
     ],
 )
@@ -40,12 +40,12 @@ def test_a_step_that_fits(
 @pytest.mark.parametrize(
     ("state", "call", "outcome", "reason"),
     [
-        (ONE, Read("x"), Ok((2,)), "the register held 1, the read answered 2"),
-        (ONE, Read("x"), Ok((True,)), "the register held 1, the read answered true"),
-        ((float, 1.0), Read("x"), Ok((1,)), "the register held 1.0, the read answered 1"),
-        ((type(None), None), Read("x"), Ok((0,)), "the register held nil, the read answered 0"),
-        (TWO, CAS, Ok((1,)), "the register held 2, the cas found 1"),
-        (ONE, CAS, Ok((2,)), "the register held 1, the cas found 2"),
+        (ONE, Read("x"), Ok(2), "the register held 1, the read answered 2"),
+        (ONE, Read("x"), Ok(True), "the register held 1, the read answered true"),
+        ((float, 1.0), Read("x"), Ok(1), "the register held 1.0, the read answered 1"),
+        ((type(None), None), Read("x"), Ok(0), "the register held nil, the read answered 0"),
+        (TWO, CAS, Ok(1), "the register held 2, the cas found 1"),
+        (ONE, CAS, Ok(2), "the register held 1, the cas found 2"),
     ],
 )
 def test_a_step_that_does_not_fit_says_why(
@@ -56,10 +56,10 @@ def test_a_step_that_does_not_fit_says_why(
 
 def test_model_knows_which_operations_only_observe() -> None:
     assert MODEL.observes_only(Read("x"), None)
-    assert MODEL.observes_only(CAS, Ok((3,)))
-    assert MODEL.observes_only(CAS, Ok((True,)))
+    assert MODEL.observes_only(CAS, Ok(3))
+    assert MODEL.observes_only(CAS, Ok(True))
     assert MODEL.observes_only(CompareAndSet("x", 1, 1), None)
-    assert not MODEL.observes_only(CAS, Ok((1,)))
+    assert not MODEL.observes_only(CAS, Ok(1))
     assert not MODEL.observes_only(CAS, None)
     assert not MODEL.observes_only(Write("x", 1), Ok())
 

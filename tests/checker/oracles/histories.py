@@ -35,12 +35,12 @@ def random_history(
         rng.shuffle(answers)
         outcome: Outcome = Failed("refused")
         for answer in answers:
-            after = model.step(state, call, Ok(answer))
+            after = model.step(state, call, Ok(*answer))
             if not isinstance(after, Inconsistent):
-                outcome, state = Ok(answer), after
+                outcome, state = Ok(*answer), after
                 break
         if rng.random() < errs and answers:
-            outcome = Ok(answers[0])
+            outcome = Ok(*answers[0])
         if attempt.ending == "unknown":
             outcome = Indeterminate("timed out")
         finished[number] = call, outcome

@@ -252,7 +252,7 @@ def _attempt(
 
 
 def _op(index: int, attempt: Attempt, lost: bool) -> Op:
-    outcome: Outcome = Ok(tuple(attempt.answers))
+    outcome: Outcome = Ok(*attempt.answers)
     if attempt.failed:
         outcome = Failed(attempt.failed)
     elif lost:

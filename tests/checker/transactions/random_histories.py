@@ -140,7 +140,7 @@ def _renamed(op: Op, renamed: Callable[[Value], Value]) -> Op:
                 raise AssertionError("a database has no logs")
     outcome = op.outcome
     if isinstance(outcome, Ok):
-        outcome = Ok(tuple(map(renamed, outcome.values)))
+        outcome = Ok(*map(renamed, outcome.values))
     return replace(op, call=Txn(op.call.key, tuple(micro)), outcome=outcome)
 
 
@@ -158,7 +158,7 @@ def _altered(history: History, rng: random.Random) -> History:
     assert isinstance(chosen.outcome, Ok)
     values = list(chosen.outcome.values)
     values[place] = _another(history, chosen, place, rng)
-    changed = replace(chosen, outcome=Ok(tuple(values)))
+    changed = replace(chosen, outcome=Ok(*values))
     return History.of(changed if op is chosen else op for op in history.ops)
 
 

@@ -176,9 +176,7 @@ def test_measured_concurrency_is_the_true_one() -> None:
     assert "all clients were busy 100% of the time" in text_of(run)
 
 
-OUTCOMES = st.one_of(
-    st.just(Ok((None,))), st.just(Failed("refused")), st.just(Indeterminate("broke"))
-)
+OUTCOMES = st.one_of(st.just(Ok(None)), st.just(Failed("refused")), st.just(Indeterminate("broke")))
 
 
 @given(

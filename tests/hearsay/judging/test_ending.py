@@ -251,7 +251,7 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     nothing = () if workload in LOGS else None
     ops = tuple(
         replace_fields(
-            op, outcome=Ok(() if "queue" in workload else (nothing,) * len(op.outcome.values))
+            op, outcome=Ok(*(() if "queue" in workload else (nothing,) * len(op.outcome.values)))
         )
         if op.invoked >= history.last_reads_from and isinstance(op.outcome, Ok)
         else op

@@ -46,7 +46,7 @@ def stored(folder: Path, limit: Setting | None = None) -> RunDirectory:
     ) as journal:
         calls: list[tuple[Any, Any]] = [
             (Write("x", 1), Ok()),
-            *[(Read("x"), Ok((1,)))] * 2,
+            *[(Read("x"), Ok(1))] * 2,
             (Read("x"), Indeterminate("?")),
         ]
         for op, (call, outcome) in enumerate(calls):

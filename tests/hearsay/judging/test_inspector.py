@@ -49,7 +49,7 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
         calls: tuple[tuple[Call, Ok], ...] = (
             (Write("x", 1), Ok()),
             (Write("x", 2), Ok()),
-            (Read("x"), Ok((1,))),
+            (Read("x"), Ok(1)),
         )
         for op, (call, outcome) in enumerate(calls):
             process = ProcessId(op)

@@ -31,9 +31,7 @@ def test_a_restart_is_marked_only_in_a_trace_that_is_used(tmp_path: Path) -> Non
 
 class Idle(hearsay.Client):
     def call(self, call: Any) -> Any:
-        return (
-            hearsay.Ok((None,)) if isinstance(call, hearsay.Read) else hearsay.Failed("read only")
-        )
+        return hearsay.Ok(None) if isinstance(call, hearsay.Read) else hearsay.Failed("read only")
 
     def close(self) -> None:
         return

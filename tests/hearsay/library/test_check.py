@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import math
 from collections.abc import Iterator
@@ -14,18 +15,24 @@ import pytest
 
 import hearsay
 from hearsay import (
+    Add,
     Anomaly,
+    Append,
     BadInput,
     Call,
     History,
+    Inconsistent,
     MalformedHistory,
     Model,
     Ok,
+    Op,
     Read,
+    UserCodeFailed,
     Write,
     check,
 )
 from hearsay.histories.notation import parse_history
+from hearsay.histories.op import replace_fields
 
 STALE = "0: write x 1 [0, 1]\n0: write x 2 [2, 3]\n1: read x -> 1 [4, 5]"
 
@@ -60,6 +67,72 @@ def test_every_shape_of_history_gives_the_same_evidence(tmp_path: Path) -> None:
     ]
     shapes: list[Any] = [history, iter(history.ops), file, str(file), entries, stale()[::-1], calls]
     assert {check(shape).anomalies[0].evidence for shape in shapes} == {(0, 1, 2)}
+
+
+def ops_of(*made: tuple[Call, Ok]) -> list[Op]:
+    times = parse_history(STALE).ops
+    return [
+        replace_fields(op, call=call, outcome=outcome)
+        for op, (call, outcome) in zip(times, made, strict=False)
+    ]
+
+
+class Applying(Model[Any]):
+    initial = None
+
+    def apply(self, state: Any, call: Any) -> tuple[Any, object]:
+        return (call.value, None) if isinstance(call, Write) else (state, state)
+
+
+class Stepping(Model[Any]):
+    initial = None
+
+    def step(self, state: Any, call: Any, outcome: Ok | None) -> Any:
+        if isinstance(call, Write):
+            return call.value
+        return state if outcome in (None, Ok(state)) else Inconsistent("stale")
+
+
+@pytest.mark.parametrize(
+    "judge", [{}, {"workload": "register"}, {"model": Applying}, {"model": Stepping}]
+)
+def test_values_in_one_tuple_get_the_right_spelling(judge: dict[str, Any]) -> None:
+    errors = MalformedHistory, UserCodeFailed
+    with pytest.raises(errors, match=r"write Ok\(5\)"):
+        check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok((5,)))), **judge)
+    with pytest.raises(errors, match=r"write Ok\(\)"):
+        check(ops_of((Write("x", 5), Ok(())), (Read("x"), Ok(5))), **judge)
+    assert check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok(6))), **judge).exit_code == 1
+
+
+def test_list_of_one_element_is_an_answer_where_lists_are() -> None:
+    assert check(ops_of((Add("x", 5), Ok()), (Read("x"), Ok((5,)))), model="set")
+    assert check(ops_of((Add("x", 5), Ok()), (Read("x"), Ok([6]))), model="set").exit_code == 1
+    for model in ("register", Applying):
+        assert check(ops_of((Write("x", (5,)), Ok()), (Read("x"), Ok([5]))), model=model)  # type: ignore[arg-type]
+    with pytest.raises(MalformedHistory, match=r"write Ok\('a'\)"):
+        check(ops_of((Append("x", "a"), Ok()), (Read("x"), Ok(("a",)))), model="kv")
+
+
+def test_model_that_expects_values_in_one_tuple_gets_the_right_spelling() -> None:
+    class Wrapping(Stepping):
+        def step(self, state: Any, call: Any, outcome: Ok | None) -> Any:
+            if isinstance(call, Write):
+                return call.value
+            return state if outcome in (None, Ok((state,))) else Inconsistent("stale")
+
+    with pytest.raises(UserCodeFailed, match=r"expects Ok\(\(5,\)\).*write Ok\(5\)"):
+        check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok(5))), model=Wrapping)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "text"), [(Ok(), "Ok()"), (Ok((5,)), "Ok((5,))"), (Ok((), None), "Ok((), None)")]
+)
+def test_outcome_is_copied_and_printed_as_it_was_written(outcome: Ok, text: str) -> None:
+    rebuild, arguments = outcome.__reduce__()
+    assert rebuild(*arguments) == copy.deepcopy(outcome) == outcome
+    assert repr(outcome) == text
+    assert not Ok.__match_args__, "case Ok(value) would bind all values"
 
 
 def test_verdict_shows_its_evidence_as_text_json_and_html(tmp_path: Path) -> None:
@@ -185,7 +258,7 @@ class Stock(Model[int]):
 
 def greedy(history: History) -> Iterator[Anomaly]:
     for each in history:
-        if isinstance(each.call, Take) and each.call.amount > 2 and each.outcome == Ok((True,)):
+        if isinstance(each.call, Take) and each.call.amount > 2 and each.outcome == Ok(True):
             yield Anomaly("greed", "somebody took too much", ops=[each])
 
 

@@ -43,7 +43,7 @@ class Swaps(hearsay.Workload):
 
 class Swapper(Client):
     def call(self, call):
-        return hearsay.Ok((self.ask("put", "x", call.value),))
+        return hearsay.Ok(self.ask("put", "x", call.value))
 
 class Mine(Store):
     colour: str = "red"
@@ -101,7 +101,7 @@ def stale_with_seed_2(monkeypatch: pytest.MonkeyPatch) -> None:
     async def run_live(options: RunOptions, run: RunDirectory, *_: object, **__: object) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         writes = [(0, hearsay.Write("x", value), hearsay.Ok()) for value in (1, 2)]
-        seen = hearsay.Ok((1 if options.seed == 2 else 2,))
+        seen = hearsay.Ok(1 if options.seed == 2 else 2)
         journal(run.journal, *writes, (1, hearsay.Read("x"), seen))
 
     monkeypatch.setattr(library, "run_live", run_live)

@@ -68,7 +68,7 @@ def story(
             time = Nanos(step.at_ns)
             journal.write(FaultBegan(time=time, fault=number, kind=kind, nodes=("n0",), detail=""))
         journal.write(Invoked(time=end, op=0, process=process, call=Read("x")))
-        found = Ok((7 if "tidy" in kinds else None,))
+        found = Ok(7 if "tidy" in kinds else None)
         journal.write(Completed(time=Nanos(end + 1), op=0, process=process, outcome=found))
     return judge_run(store, run, Budget(), writes=store.root.name == "runs")
 

@@ -43,16 +43,14 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
         Invoked(time=Nanos(1), op=0, process=one, call=Write("x", 1)),
         Completed(time=Nanos(2), op=0, process=one, outcome=Ok()),
         Invoked(time=Nanos(3), op=1, process=two, call=Read("x")),
-        Completed(time=Nanos(4), op=1, process=two, outcome=Ok((None,))),
+        Completed(time=Nanos(4), op=1, process=two, outcome=Ok(None)),
     ]
     for event in events:
         stopper.saw(event)
     assert reasons == []
     for number in range(2, 5):
         stopper.saw(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
-        stopper.saw(
-            Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok((1,)))
-        )
+        stopper.saw(Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok(1)))
     assert len(reasons) == 1
     assert "key x: process 1: read x -> nil" in reasons[0]
     assert len(onlooker.events) == 10

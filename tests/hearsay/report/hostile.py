@@ -88,7 +88,7 @@ def _ops() -> list[Op]:
                 index=number * 3 + 1,
                 process=ProcessId(owner + 1),
                 call=Read(text),
-                outcome=Ok(((text, text),)) if number % 2 else Failed(text),
+                outcome=Ok((text, text)) if number % 2 else Failed(text),
                 **timing,
             ),
             op_of(

@@ -123,14 +123,14 @@ def _answer(call: Call, state: dict[str, int]) -> Outcome:
     held = state.get(call.key)
     match call:
         case Read():
-            return Ok((held,))
+            return Ok(held)
         case Write(value=int() as value):
             state[call.key] = value
             return Ok()
         case CompareAndSet(expected=expected, replacement=int() as replacement):
             if held == expected:
                 state[call.key] = replacement
-            return Ok((held,))
+            return Ok(held)
         case _:
             raise AssertionError(f"synthetic calls write integers only: {call}")
 
@@ -273,7 +273,7 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
     )
     assert isinstance(old.call, Write)
     assert isinstance(new.call, Write)
-    ops[read.index] = replace_fields(read, outcome=Ok((old.call.value,)))
+    ops[read.index] = replace_fields(read, outcome=Ok(old.call.value))
     shown = {old.index, new.index, read.index, *([pending.index] if pending else [])}
     anomaly = Anomaly(
         kind="nonlinearizable",
@@ -387,7 +387,7 @@ def skewed_report() -> ReportData:
             index,
             index,
             Txn("", (Read(missed), Append(written, index + 1))),
-            Ok(((),)),
+            Ok(()),
             (index * MS, (index + 5) * MS),
         )
         for index, (missed, written) in enumerate((("x", "y"), ("y", "x")))

@@ -16,7 +16,7 @@ def op(index: int, process: int, invoked: int, completed: int) -> Op:
     if completed == FOREVER:
         call, lost = Write("x", index), Indeterminate("timed out")
         return op_of(index, process, call, lost, (invoked, completed))
-    return op_of(index, process, Read("x"), Ok((1,)), (invoked, completed))
+    return op_of(index, process, Read("x"), Ok(1), (invoked, completed))
 
 
 def right(bar: Bar) -> float:

@@ -25,7 +25,7 @@ from tests.ops import op_of
 
 
 def op(index: int, invoked: int, completed: int, outcome: Outcome | None = None) -> Op:
-    return op_of(index, index, Read("x"), outcome or Ok((None,)), (invoked, completed))
+    return op_of(index, index, Read("x"), outcome or Ok(None), (invoked, completed))
 
 
 def history(*ops: Op) -> History:

@@ -187,7 +187,7 @@ def test_the_policy_of_the_page_allows_exactly_its_own_script(report: ReportData
 
 
 def test_a_run_of_one_instant_renders() -> None:
-    op = op_of(0, 0, Read("x"), Ok((None,)), (0, 0))
+    op = op_of(0, 0, Read("x"), Ok(None), (0, 0))
     assert "VALID" in render(report_of(History.of([op]), {"linearizability": valid()}))
 
 

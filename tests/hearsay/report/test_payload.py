@@ -100,7 +100,7 @@ def test_a_client_keeps_its_row_when_it_goes_on_as_a_new_process() -> None:
 
 def test_processes_of_any_number_share_rows_only_if_one_succeeds_the_other() -> None:
     def op(index: int, process: int, invoked: int, completed: int) -> Op:
-        outcome = Indeterminate("?") if completed == FOREVER else Ok((None,))
+        outcome = Indeterminate("?") if completed == FOREVER else Ok(None)
         return op_of(index, process, Read("x"), outcome, (invoked, completed))
 
     ops = [op(0, 6, 0, 10), op(1, 7, 5, FOREVER), op(2, 8, 9, 12), op(3, 9, 20, 21)]

@@ -21,8 +21,8 @@ from tests.hearsay.report.hostile import NASTY
 
 def test_operations_read_as_in_a_history_file_but_none_is_endless() -> None:
     assert describe_call(Write("x", "a\u202eb")) == 'write x "a\\u202eb"'
-    assert describe_answer(Read("x"), Ok((None,))) == "-> nil"
-    answer = describe_answer(Read("x"), Ok((tuple(range(10_000)),)))
+    assert describe_answer(Read("x"), Ok(None)) == "-> nil"
+    answer = describe_answer(Read("x"), Ok(tuple(range(10_000))))
     assert answer.startswith("-> [0, 1, 2,")
     assert len(answer) < TEXT_MAX + 30
 

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+import hearsay
 from hearsay import Anomaly, Call, History, Ok, Op, Read, Workload, Write, option
 from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import UserCodeFailed
@@ -23,7 +24,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
 from hearsay.driver import user_generator
 from hearsay.driver.planning import live_options
-from hearsay.driver.system_file import with_defaults
+from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.op import ProcessId
 from hearsay.judging.judge import judge, judge_all
 from hearsay.runs.options import RunOptions
@@ -57,10 +58,10 @@ class Tickets(Workload):
         yield from [Draw()] * self.draws
         assert not self.breaks
 
-class Dispenser(System):
+class Dispenser(Controlled):
     defaults = Defaults(nodes=1)
     workloads = (Tickets(), "log", "lin-kv")
-    answer: str = "Ok((1,))"
+    answer: str = "Ok(1)"
 
     def address(self, node):
         return "127.0.0.1:PORT"
@@ -98,6 +99,23 @@ def run(*arguments: str) -> tuple[int, str]:
 def command(*arguments: str | Path) -> tuple[int, str]:
     done = hearsay_here(*arguments, cwd=Path.cwd())
     return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+def test_each_run_gets_its_own_copy_of_the_system(file: Path) -> None:
+    counting = """
+class Counting(Dispenser):
+    runs = 0
+
+    def setup(self, nodes):
+        self.runs += 1
+        self.answer = f"Ok({self.runs ** 4})"
+
+system = Counting()
+"""
+    file.write_text(file.read_text() + counting)
+    system = load_system(str(file))
+    assert hearsay.run(system, faults="none", repeat=2, store=file.parent / "runs")
+    assert "runs" not in vars(system)
 
 
 def test_first_listed_workload_is_the_default(file: Path) -> None:
@@ -141,7 +159,7 @@ def test_incomplete_workload_is_refused(file: Path, change: str, said: str) -> N
 def test_run_is_judged_again_by_the_file_that_it_names(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    code, said = run("--set", "answer=Ok((10,))")
+    code, said = run("--set", "answer=Ok(10)")
     assert (code, "large-ticket" in said) == (1, True)
     latest = (file.parent / "runs" / "latest").resolve()
     assert "the ticket is too large" in (latest / "report.html").read_text()
@@ -178,17 +196,24 @@ def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> N
 
 @pytest.mark.usefixtures("file")
 def test_log_read_without_its_count_ends_the_run() -> None:
-    code, said = run("--workload", "log", "--set", "answer=Ok(([],))")
+    code, said = run("--workload", "log", "--set", "answer=Ok([])")
     assert code == 2
-    assert "Ok(((),)) is not a valid answer to Read(key='log')" in said
-    assert "must be Ok(([dropped, entry, entry, ...],))" in said
+    assert "Ok(()) is not a valid answer to Read(key='log')" in said
+    assert "must be Ok([dropped, entry, entry, ...])" in said
+
+
+@pytest.mark.usefixtures("file")
+def test_answer_in_a_tuple_ends_the_run_with_its_spelling() -> None:
+    code, said = run("--set", "answer=Ok((1,))")
+    assert code == 2
+    assert "one argument for each answered step: write Ok(1);" in said
 
 
 @pytest.mark.usefixtures("file")
 def test_workloads_of_a_system_print_their_calls() -> None:
     listed = json.loads(command("list", "workloads", "--system", "tickets.py", "--json")[1])
     assert [each["name"] for each in listed] == ["queue", "log", "cas-register"]
-    assert listed[0]["calls"] == [{"call": "Draw()", "answer": "Ok((int,))"}]
+    assert listed[0]["calls"] == [{"call": "Draw()", "answer": "Ok(int)"}]
 
 
 def own(**members: Any) -> Workload:
@@ -241,7 +266,7 @@ def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
 def one_read(answer: int | None) -> History:
     call: Call = Read("x")
     at, process = Nanos(1), ProcessId(0)
-    op = Op(index=0, process=process, call=call, outcome=Ok((answer,)), invoked=at, completed=at)
+    op = Op(index=0, process=process, call=call, outcome=Ok(answer), invoked=at, completed=at)
     return History.of([op])
 
 

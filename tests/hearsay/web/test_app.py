@@ -60,7 +60,7 @@ def journal_of(run: RunDirectory) -> Iterator[JournalWriter]:
             begin, end = Nanos(op * 1000 + 10), Nanos(op * 1000 + 500)
             process = ProcessId(0)
             journal.write(Invoked(time=begin, op=op, process=process, call=call))
-            outcome = Ok(values)
+            outcome = Ok(*values)
             journal.write(Completed(time=end, op=op, process=process, outcome=outcome))
         yield journal
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import os
 import random
 import re
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Node, Settling, System
+from hearsay import Files, Node, Settling, System
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import pause
 from hearsay.driver.system_file import load_system
@@ -80,6 +81,17 @@ async def sets(
             assert await running.add(number, *ELEMENTS)
         yield running
         assert running.deaths == ()
+
+
+@pytest.mark.parametrize("last_write", [0, 1])
+async def test_damage_ends_before_the_last_write(tmp_path: Path, last_write: int) -> None:
+    system = copy.copy(load_system(str(SYSTEM)))
+    system.files = Files(last_write=lambda _: last_write)
+    async with Watched(system, 1, tmp_path, random.Random(1)) as running:
+        assert await running.add(0, *ELEMENTS)
+        flipped = await inject(FlipBit(All()), running.parts, random.Random(1))
+        assert flipped.effect == bool(last_write)
+        assert ("of byte 0 of sets.log" in flipped.detail) == bool(last_write)
 
 
 async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path) -> None:

@@ -85,7 +85,7 @@ async def test_a_node_that_dies_of_a_fault_is_restarted(
         did = await undo(injected, system.parts)
         assert did.effect
         assert did.words.endswith(said)
-        assert await ask(system, Read("k1")) == Ok(((1,),))
+        assert await ask(system, Read("k1")) == Ok((1,))
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         assert await ask(system, Add("k1", 1)) != Ok()
         sent_ns = monotonic_ns()
         await undo(injected, system.parts)
-        assert await ask(system, Read("k1")) == Ok(((),))  # The node is done with logging.
+        assert await ask(system, Read("k1")) == Ok(())  # The node is done with logging.
         await system.settle(0)
         system.disks.acknowledged(N0, monotonic_ns() if has_recovered else sent_ns)
         process_of(system).note(line)
@@ -146,7 +146,7 @@ async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:
         await system.nodes.start(N0)
         assert await system.unreachable() is not None
         assert "of sets.log (EROFS)" in (await undo(injected, system.parts)).words
-        assert await ask(system, Read("k1")) == Ok(((1,),))
+        assert await ask(system, Read("k1")) == Ok((1,))
 
 
 async def test_a_bug_in_a_handler_is_hearsays_own_trouble(

@@ -50,7 +50,7 @@ def client_of(*connections: list[bytes]) -> Iterator[tuple[Client, list[str]]]:
 
 def test_a_compare_and_set_that_finds_another_value_only_reads() -> None:
     with client_of([answer(SEVEN)]) as (client, paths):
-        assert client.call(CompareAndSet("k", 1, 2)) == Ok((7,))
+        assert client.call(CompareAndSet("k", 1, 2)) == Ok(7)
     assert paths == ["/v3/kv/range"]
 
 
@@ -59,14 +59,14 @@ def test_a_compare_and_set_that_finds_another_value_only_reads() -> None:
 )
 def test_a_write_or_a_second_key_needs_a_commit(call: CompareAndSet | Txn, reads: int) -> None:
     with client_of([*[answer(SEVEN)] * reads, answer(COMMITTED)]) as (client, paths):
-        assert client.call(call) == Ok((7,) * reads)
+        assert client.call(call) == Ok(*((7,) * reads))
     assert paths == [*["/v3/kv/range"] * reads, "/v3/kv/txn"]
 
 
 def test_the_client_connects_again_after_an_answer_that_ends_with_the_connection() -> None:
     with client_of([answer(SEVEN, has_length=False)], [answer({})]) as (client, _):
-        assert client.call(Read("k")) == Ok((7,))
-        assert client.call(Read("k")) == Ok((None,))
+        assert client.call(Read("k")) == Ok(7)
+        assert client.call(Read("k")) == Ok(None)
 
 
 @pytest.mark.parametrize("is_compacted", [False, True])
@@ -78,7 +78,7 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
     stream = f"{head}{len(lines):x}\r\n{lines}\r\n".encode()
     with client_of([answer({"kvs": pairs})], [stream]) as (client, _):
         shown = client.call(Txn("k", (Poll("k", 1),)))
-    assert shown == Ok(((2, 20, 3, 30) if is_compacted else (3, 30),))
+    assert shown == Ok((2, 20, 3, 30) if is_compacted else (3, 30))
 
 
 @pytest.mark.parametrize(

@@ -60,7 +60,7 @@ class Asker:
 
     def call(self, call: Call) -> Outcome:
         del call
-        return Ok((ask(self.node.host),))
+        return Ok(ask(self.node.host))
 
     def close(self) -> None: ...
 
@@ -95,7 +95,7 @@ def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_pat
             assert "n0: nothing listens on 10.77.0.10:53" in str(await system.unreachable())
             await system.nodes.start(N0)
             client = system.client(ProcessId(0), 0)
-            assert await client.call(Read("k")) == Ok(("n0 clients",))
+            assert await client.call(Read("k")) == Ok("n0 clients")
             await system.parts.links.impose(links, Cut())
             assert await system.settle(0) == Settling(summary="n0 hearsay, n1 hearsay")
             assert not (await system.parts.links.lift(links, Cut())).effect
@@ -239,7 +239,7 @@ class Greet(hearsay.Call): ...
 
 def all_came_from_clients(history):
     for op in history:
-        if op.outcome not in [hearsay.Ok((f"n{n} clients",)) for n in range(2)]:
+        if op.outcome not in [hearsay.Ok(f"n{n} clients") for n in range(2)]:
             yield hearsay.Anomaly("stranger", str(op))
 
 class Greetings(hearsay.Workload):

@@ -14,7 +14,19 @@ from typing import Any
 
 import pytest
 
-from hearsay import Call, Clients, Controlled, Logs, Node, Ok, Outcome, Read, Replicated, System
+from hearsay import (
+    Call,
+    Clients,
+    Command,
+    Controlled,
+    Logs,
+    Node,
+    Ok,
+    Outcome,
+    Read,
+    Replicated,
+    System,
+)
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import name_of, naming
 from hearsay.base.wall_clock import RunClock
@@ -47,7 +59,7 @@ class Telling:
 
     def call(self, call: Call) -> Outcome:
         del call
-        return Ok(((self.node.name, self.node.role),))
+        return Ok((self.node.name, self.node.role))
 
     def close(self) -> None:
         pass
@@ -111,8 +123,45 @@ async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: C
             client = system.client(ProcessId(number), number)
             answers |= {await client.call(Read("x")) for _ in range(3)}
             await client.close()
-        assert answers == {Ok((("n1", "router"),)), Ok((("n2", "router"),))}
+        assert answers == {Ok(("n1", "router")), Ok(("n2", "router"))}
         assert (await inject(Kill(Role("shard")), system.parts, random.Random(1))).nodes == ("n0",)
+
+
+async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> None:
+    class Coloured(Together):
+        def command(self, node: Node) -> Any:
+            notes = ["sh", "-c", 'echo "$COLOUR $HEARSAY_TRACE" >> seen; exec "$@"', "sh"]
+            return Command([*notes, *super().command(node)], env={"COLOUR": node.starts})
+
+    async with LiveSystem(Coloured(), 1, tmp_path, random.Random(1)) as system:
+        await undo(await inject(Kill(All()), system.parts, random.Random(1)), system.parts)
+        (node,) = system.nodes.all
+    assert (node.directory / "seen").read_text() == f"0 {node.trace}\n1 {node.trace}\n"
+
+
+async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Path) -> None:
+    given: dict[str, tuple[Node, Sequence[Node]]] = {}
+
+    class Sociable(Together):
+        def command(self, node: Node, nodes: Sequence[Node]) -> list[str]:  # type: ignore[override]
+            given[node.name] = node, nodes
+            return super().command(node)
+
+        def connect(self, node: Node, nodes: Sequence[Node]) -> Telling:  # type: ignore[override]
+            given["client"] = node, nodes
+            return Telling(node)
+
+    async with LiveSystem(Sociable(), 2, tmp_path, random.Random(1)) as system:
+        client = system.client(ProcessId(0), 0)
+        await client.call(Read("x"))
+        await client.close()
+        assert set(given) == {"n0", "n1", "client"}
+        for node, both in given.values():
+            assert [each.name for each in both] == ["n0", "n1"]
+            assert node in both
+            (other,) = (each for each in both if each.name != node.name)
+            assert f"{other.host}:{other.port()}" == node.peers[other.name]
+            assert other.port() != system.nodes[other.name].port()
 
 
 def nodes_of(typed: dict[str, int], system: System) -> object:

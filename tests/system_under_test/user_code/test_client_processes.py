@@ -63,7 +63,7 @@ async def clients_of(
 
 async def test_clients_have_processes_of_their_own_that_end_with_the_run(tmp_path: Path) -> None:
     user_system = StandIn(
-        call=lambda: Ok(((os.getpid(), vars(user_system)["table"]),)),
+        call=lambda: Ok((os.getpid(), vars(user_system)["table"])),
         close=lambda: (tmp_path / str(os.getpid())).touch(),  # noqa: PLW0108  Which process?
     )
     async with clients_of(user_system, 2) as (system, clients):
@@ -77,7 +77,7 @@ async def test_clients_have_processes_of_their_own_that_end_with_the_run(tmp_pat
 
 
 @pytest.mark.parametrize(
-    "call", [raising(AttributeError("no 'ask'")), lambda: Ok(("17",)), lambda: Failed("full")]
+    "call", [raising(AttributeError("no 'ask'")), lambda: Ok("17"), lambda: Failed("full")]
 )
 async def test_mistakes_are_told_as_in_one_process(call: Callable[[], object]) -> None:
     async with clients_of(StandIn(call=call)) as (system, (client,)):
@@ -94,7 +94,7 @@ async def test_an_answer_may_hold_what_another_process_has_sent_in_a_call_of_any
     class Store(Call):
         blob: bytes
 
-    async with clients_of(StandIn(call=lambda: Ok([b"1"])), 2) as (system, (one, other)):  # type: ignore[arg-type]
+    async with clients_of(StandIn(call=lambda: Ok(b"1")), 2) as (system, (one, other)):
         await one.call(Store(b"1"))
         assert isinstance(await other.call(Read("x")), Ok)
     assert system.wrong is None
@@ -170,7 +170,7 @@ class Locating(StandIn):
 
     def connect(self, node: Node) -> Any:
         socket.create_connection((node.host, node.port())).close()
-        return StandIn(call=lambda: Ok((f"{socket.gethostname()} {os.getpid()}",)))
+        return StandIn(call=lambda: Ok(f"{socket.gethostname()} {os.getpid()}"))
 
 
 @pytest.mark.deep

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from hearsay import Clients, Replicated
+from hearsay import Add, Append, Clients, Dequeue, Enqueue, Replicated, Txn
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.histories.call import (
     Call,
@@ -37,6 +37,8 @@ from hearsay.system_under_test.user_code import threads
 from hearsay.system_under_test.user_code.client import Connections, GuardedClient, RoutedClient
 from hearsay.system_under_test.user_code.first_calls import FIRST_CALLS
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.shapes import shapes_of
 from tests.processes import python
 
 NODE = Node(name="n0", ports={"client": 1}, directory=Path())
@@ -72,7 +74,7 @@ class StandIn(Replicated):
 
     async def call(self, call: Call) -> Any:
         del call
-        answer = self.does("call", Ok((1,)))
+        answer = self.does("call", Ok(1))
         return await answer if asyncio.iscoroutine(answer) else answer
 
     async def close(self) -> None:
@@ -163,7 +165,7 @@ async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
         assert closed == ["closed"]
         assert not client.connected
         del user_system.hooks["call"]
-        assert await client.call(Read("x")) == Ok((1,))
+        assert await client.call(Read("x")) == Ok(1)
 
 
 class PlainClient:
@@ -176,7 +178,7 @@ class PlainClient:
     def call(self, call: Call) -> Outcome:
         if isinstance(call, Write):
             self.blocks.wait()
-        return Ok((threading.get_ident() == self.thread,))
+        return Ok(threading.get_ident() == self.thread)
 
     def close(self) -> None: ...
 
@@ -197,8 +199,8 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
     async with guarded(Plain(release)) as system:
         one, other = GuardedClient(system, NODE, ()), GuardedClient(system, NODE, ())
         blocked = asyncio.create_task(one.call(Write("x", 1)))
-        assert await other.call(Read("x")) == Ok((True,))
-        assert await other.call(Read("x")) == Ok((True,))
+        assert await other.call(Read("x")) == Ok(True)
+        assert await other.call(Read("x")) == Ok(True)
         assert not blocked.done()
         blocked.cancel()
         await asyncio.wait([blocked])
@@ -218,7 +220,7 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
             for n, client in enumerate(clients)
         ]
         for n in set(range(8)) - blocked:
-            assert await calls[n] == Ok((True,))
+            assert await calls[n] == Ok(True)
         assert not any(calls[n].done() for n in blocked)
         release.set()
         await asyncio.gather(*calls)
@@ -231,15 +233,15 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
         ("done", "'done' is not Ok(...)"),
         (None, "None is not Ok(...)"),
         (Ok, "is not Ok(...)"),
-        (Ok((1, 2)), "Ok(values=(1, 2)) is not a valid answer to Read"),
-        (Ok(), "Ok(values=()) is not a valid answer to Read"),
-        (Ok((1j,)), "1j cannot be recorded"),  # type: ignore[arg-type]
-        (Ok("text"), "write Ok(('text',))"),  # type: ignore[arg-type]
-        (Ok((b"1",)), "use int(b'1')"),  # type: ignore[arg-type]
-        (Ok((Decimal(12),)), "Decimal('12') cannot be recorded"),  # type: ignore[arg-type]
-        (Ok((12.0,)), "use int(12.0)"),
-        (Ok(("12",)), "use int('12')"),
-        (Ok(((3, "12"),)), "use int('12')"),
+        (Ok(1, 2), "Ok(1, 2) is not a valid answer to Read"),
+        (Ok(), "Ok() is not a valid answer to Read"),
+        (Ok(1j), "1j cannot be recorded"),
+        (Ok((None,)), "write Ok(None)"),
+        (Ok(b"1"), "use int(b'1')"),
+        (Ok(Decimal(12)), "Decimal('12') cannot be recorded"),
+        (Ok(12.0), "use int(12.0)"),
+        (Ok("12"), "use int('12')"),
+        (Ok((3, "12")), "use int('12')"),
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
@@ -252,29 +254,74 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
         assert said in str(system.wrong)
 
 
+TWO_READS = Txn("", (Read("x"), Write("x", 1), Read("y")))
+
+
+@pytest.mark.parametrize("is_declared", [True, False])
+@pytest.mark.parametrize(
+    ("workload", "before", "call", "values"),
+    [
+        ("register", Write("x", 5), Read("x"), (5,)),
+        ("register", Write("x", 5), Write("x", 5), ()),
+        ("register", Write("x", 5), CompareAndSet("x", 5, 6), (5,)),
+        ("set", Add("x", 1), Read("x"), ((1, 2),)),
+        ("set", Add("x", 1), Read("x"), ((),)),
+        ("set", Add("x", 1), Read("x"), (None,)),
+        ("queue", Enqueue("x", 1), Dequeue("x"), (1,)),
+        ("queue", Enqueue("x", 1), Dequeue("x"), ()),
+        ("unique-ids", GenerateId("x"), GenerateId("x"), (7,)),
+        ("wr", TWO_READS, TWO_READS, (1, None)),
+        ("wr", TWO_READS, Txn("", (Read("x"),)), (1,)),
+        ("append", Txn("", (Append("x", 1),)), Txn("", (Read("x"),)), ((1,),)),
+    ],
+)
+async def test_values_in_one_tuple_get_the_right_spelling(
+    workload: str, before: Call, call: Call, values: tuple[object, ...], *, is_declared: bool
+) -> None:
+    answers = iter([Failed("busy"), Ok(*values), Ok(values)])
+    async with guarded(StandIn(call=lambda: next(answers))) as system:
+        system.shapes = shapes_of(WORKLOADS[workload].answers) if is_declared else {}
+        client = GuardedClient(system, NODE, ())
+        await client.call(before)
+        assert await client.call(call) == Ok(*values)
+        assert isinstance(await client.call(call), Indeterminate)
+        assert f"write {Ok(*values)}" in str(system.wrong)
+
+
+@pytest.mark.parametrize("is_declared", [True, False])
+@pytest.mark.parametrize("elements", [(5,), [5], ()])
+async def test_a_short_list_is_an_answer(elements: list[int], *, is_declared: bool) -> None:
+    answers = iter([Ok(), Ok(elements)])
+    async with guarded(StandIn(call=lambda: next(answers))) as system:
+        system.shapes = shapes_of(WORKLOADS["set"].answers) if is_declared else {}
+        client = GuardedClient(system, NODE, ())
+        await client.call(Add("x", 5))
+        assert await client.call(Read("x")) == Ok(tuple(elements))
+
+
 async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
-    async with guarded(StandIn(call=lambda: Ok((True,)))) as system:
+    async with guarded(StandIn(call=lambda: Ok(True))) as system:
         await GuardedClient(system, NODE, ()).call(CompareAndSet("x", 1, 2))
         assert "return the value that was there" in str(system.wrong)
 
 
 @pytest.mark.parametrize("value", [b"1", "12", 12.0, {"a": [1]}, {1}])
 async def test_an_answer_may_hold_the_kinds_of_values_that_calls_have_sent(value: object) -> None:
-    answers = iter([Ok(), Ok((value,))])  # type: ignore[arg-type]
+    answers = iter([Ok(), Ok(value)])
     async with guarded(StandIn(call=lambda: next(answers))) as system:
         client = GuardedClient(system, NODE, ())
         await client.call(Write("x", freeze(value)))
-        assert await client.call(Read("x")) == Ok((freeze(value),))
+        assert await client.call(Read("x")) == Ok(freeze(value))
 
 
 async def test_an_identifier_may_be_any_text() -> None:
-    async with guarded(StandIn(call=lambda: Ok(("12",)))) as system:
-        assert await GuardedClient(system, NODE, ()).call(GenerateId("x")) == Ok(("12",))
+    async with guarded(StandIn(call=lambda: Ok("12"))) as system:
+        assert await GuardedClient(system, NODE, ()).call(GenerateId("x")) == Ok("12")
 
 
 async def test_a_list_that_was_read_is_as_good_as_a_tuple() -> None:
-    async with guarded(StandIn(call=lambda: Ok([[1, 2]]))) as system:  # type: ignore[arg-type]
-        assert await GuardedClient(system, NODE, ()).call(Read("x")) == Ok(((1, 2),))
+    async with guarded(StandIn(call=lambda: Ok([1, 2]))) as system:
+        assert await GuardedClient(system, NODE, ()).call(Read("x")) == Ok((1, 2))
 
 
 async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -> None:
@@ -368,7 +415,7 @@ async def test_a_client_that_does_not_want_to_close_is_left_alone(
     monkeypatch.setattr(guarded_client, "CLOSE_MAX_S", 0.1)
     async with guarded(StandIn(close=disobeying)) as system:
         client = GuardedClient(system, NODE, ())
-        assert await client.call(Read("x")) == Ok((1,))
+        assert await client.call(Read("x")) == Ok(1)
         await client.close()
         assert system.wrong is None
 
@@ -408,7 +455,7 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
 ) -> None:
     user_system, unfinished = SlowToConnect(is_async=is_async), list[Connections]()
     sent: list[str] = []
-    user_system.hooks["call"] = lambda: (sent.append("call"), Ok((1,)))[1]  # type: ignore[func-returns-value]
+    user_system.hooks["call"] = lambda: (sent.append("call"), Ok(1))[1]  # type: ignore[func-returns-value]
     async with guarded(user_system) as system:
         *retired, last = (
             RoutedClient(system, {"n0": NODE}, lambda _: True, lambda: "n0", unfinished)
@@ -419,7 +466,7 @@ async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it
                 await asyncio.wait_for(process.call(Write("x", 1)), 0.01)
             await process.close()
         user_system.may.set()
-        assert await last.call(Read("x")) == Ok((1,))
+        assert await last.call(Read("x")) == Ok(1)
         await last.close()
     assert (user_system.connects, sent, unfinished) == (1, ["call"], [])
 
@@ -434,7 +481,7 @@ async def test_a_connection_that_never_comes_is_given_up(is_async: bool) -> None
         user_system.clients = Clients(connect_timeout_s=60)
         blocked, user_system.may = user_system.may, threading.Event()
         user_system.may.set()
-        assert await client.call(Read("x")) == Ok((1,))
+        assert await client.call(Read("x")) == Ok(1)
         blocked.set()
 
 
@@ -481,7 +528,7 @@ async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_block
     def spin() -> Ok:
         while not release:
             pass
-        return Ok((1,))
+        return Ok(1)
 
     wrong = asyncio.get_running_loop().create_future()
     async with guarded(StandIn(call=spin)) as system:
@@ -490,7 +537,7 @@ async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_block
         async with asyncio.timeout(60):
             said = await wrong
         release = True
-        assert await call == Ok((1,))
+        assert await call == Ok(1)
     assert f"{HERE}:" in said
     assert "in spin" in said
 
@@ -503,11 +550,11 @@ async def test_tasks_of_theirs_may_raise_what_ends_an_event_loop() -> None:
         task = asyncio.get_running_loop().create_task(leave())
         await asyncio.wait([task])
         assert isinstance(task.exception(), SystemExit)
-        return Ok((1,))
+        return Ok(1)
 
     async with guarded(StandIn(call=call)) as system:
         client = GuardedClient(system, NODE, ())
-        assert [await client.call(Read("x")) for _ in range(3)] == [Ok((1,))] * 3
+        assert [await client.call(Read("x")) for _ in range(3)] == [Ok(1)] * 3
 
 
 async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:

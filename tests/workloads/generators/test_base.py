@@ -219,7 +219,7 @@ def test_a_mixture_is_even_and_outlives_its_parts() -> None:
 
 def test_phases_wait_for_the_slowest_call() -> None:
     slow_first = Phases((Calls((Read("a"), Read("b"))), once(Read("c"))))
-    done = run(slow_first, lambda call, now: (Nanos(9 if call.key == "a" else 1), Ok((None,))))  # noqa: ARG005
+    done = run(slow_first, lambda call, now: (Nanos(9 if call.key == "a" else 1), Ok(None)))  # noqa: ARG005
     assert [(one.call.key, one.invoked) for one in done] == [("a", 0), ("b", 0), ("c", 9)]
 
 
@@ -294,7 +294,7 @@ def test_reserved_workers_are_all_there_are_to_their_generator() -> None:
 
 def test_reserve_ignores_a_call_that_ended_before_its_first_turn() -> None:
     reserve = Reserve(((1, once(Read("a"))),), Calls(()))
-    assert reserve.update(Completion(Nanos(0), ProcessId(0), Read("b"), Ok((None,)))) is reserve
+    assert reserve.update(Completion(Nanos(0), ProcessId(0), Read("b"), Ok(None))) is reserve
 
 
 def test_workers_without_a_generator_stay_idle() -> None:
@@ -304,7 +304,7 @@ def test_workers_without_a_generator_stay_idle() -> None:
 
 def test_until_ok_goes_on_until_an_answer() -> None:
     lost = Indeterminate("lost")
-    answers: Iterator[Outcome] = iter([lost, lost, Ok((1,)), Ok((1,))])
+    answers: Iterator[Outcome] = iter([lost, lost, Ok(1), Ok(1)])
     done = run(UntilOk(READS), lambda call, now: (Nanos(MS), next(answers)), 1)  # noqa: ARG005
     assert len(done) == 3
 

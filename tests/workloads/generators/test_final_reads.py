@@ -34,7 +34,7 @@ def made(generator: Generator, answer: Answer) -> list[tuple[int, Call, Outcome]
 
 
 def test_every_key_is_read_at_every_node_and_old_keys_only_once() -> None:
-    calls = made(read_all(READS), lambda *_: Ok((1,)))
+    calls = made(read_all(READS), lambda *_: Ok(1))
     assert {call[:2] for call in calls} == {(node, r) for node in range(NODES) for r in READS}
     assert len(calls) == LATEST * WORKERS + (len(READS) - LATEST) * NODES
 
@@ -47,7 +47,7 @@ def test_reads_that_are_cut_off_early_cover_the_whole_run() -> None:
 
 def test_a_node_that_serves_no_reads_is_given_up_and_a_failed_read_is_repeated() -> None:
     def answer(node: int, call: Call, now: Nanos) -> Outcome:
-        return Failed("no") if node == 0 or (call == READS[20] and not now) else Ok((1,))
+        return Failed("no") if node == 0 or (call == READS[20] and not now) else Ok(1)
 
     calls = made(read_all(READS), answer)
     answered = {(node, call) for node, call, outcome in calls if isinstance(outcome, Ok)}
@@ -56,11 +56,11 @@ def test_a_node_that_serves_no_reads_is_given_up_and_a_failed_read_is_repeated()
 
 def test_a_key_is_read_again_until_the_nodes_agree() -> None:
     def lagging(node: int, _: Call, now: Nanos) -> Outcome:
-        return Ok(((1,) if node == 2 and now < 3 * SECOND else (1, 2) if node else (2, 1),))
+        return Ok((1,) if node == 2 and now < 3 * SECOND else (1, 2) if node else (2, 1))
 
     calls = made(read_all(READS[:1]), lagging)
-    assert [outcome for node, _, outcome in calls if node == 2][-1] == Ok(((1, 2),))
-    for_ever = made(read_all(READS[:1]), lambda node, *_: Ok((node,)))
+    assert [outcome for node, _, outcome in calls if node == 2][-1] == Ok((1, 2))
+    for_ever = made(read_all(READS[:1]), lambda node, *_: Ok(node))
     assert len(calls) < len(for_ever) == WORKERS + (ROUNDS_MAX - 1) * NODES
 
 
@@ -69,7 +69,7 @@ def test_a_log_is_polled_until_nothing_comes() -> None:
         assert isinstance(call, Txn)
         (poll,) = call.micro
         assert isinstance(poll, Poll)
-        return Ok(((poll.start, "message") if poll.start in (0, 1) else (),))
+        return Ok((poll.start, "message") if poll.start in (0, 1) else ())
 
     polls = [Txn("log", (Poll("log", start),)) for start in range(3)]
     assert [call for _, call, _ in made(read_all(polls[:1]), one_by_one)] == polls * WORKERS

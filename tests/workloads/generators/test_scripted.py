@@ -36,7 +36,7 @@ def test_a_busy_worker_makes_its_call_as_soon_as_it_is_free_and_holds_up_nobody(
     step, rest = script.next(context(6, 0))
     assert step == Invoke(ProcessId(0), Read("b"))
     assert rest.next(context(6))[0] == Pending(FOREVER)
-    completion = Completion(Nanos(8), ProcessId(1), Read("x"), Ok((None,)))
+    completion = Completion(Nanos(8), ProcessId(1), Read("x"), Ok(None))
     step, rest = rest.update(completion).next(context(8, 1))
     assert step == Invoke(ProcessId(1), Read("a"))
     assert rest.next(context(9, 0, 1))[0] == Pending(FOREVER)

@@ -33,7 +33,7 @@ def journal(path: Path, *calls: tuple[int, Read | Write, Outcome]) -> Path:
 
 @pytest.fixture
 def valid(tmp_path: Path) -> Path:
-    return journal(tmp_path / "valid.jsonl", (0, Write("k", 1), Ok()), (1, Read("k"), Ok((1,))))
+    return journal(tmp_path / "valid.jsonl", (0, Write("k", 1), Ok()), (1, Read("k"), Ok(1)))
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def stale(tmp_path: Path) -> Path:
         tmp_path / "stale.jsonl",
         (0, Write("k", 1), Ok()),
         (0, Write("k", 2), Ok()),
-        (1, Read("k"), Ok((1,))),
+        (1, Read("k"), Ok(1)),
     )
 
 
@@ -90,7 +90,7 @@ def test_a_foreign_history_gets_a_report_with_its_nemesis(tmp_path: Path) -> Non
 
 
 def test_an_initial_value_can_be_given(tmp_path: Path) -> None:
-    path = journal(tmp_path / "initial.jsonl", (0, Read("k"), Ok((7,))))
+    path = journal(tmp_path / "initial.jsonl", (0, Read("k"), Ok(7)))
     assert hearsay_here("check", path, "--initial", "7").returncode == 0
     assert hearsay_here("check", path).returncode == 1
 

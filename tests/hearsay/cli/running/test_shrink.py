@@ -21,7 +21,7 @@ from hearsay import Ok, Read
 
 class Liar(Client):
     def call(self, call):
-        return Ok((-7,)) if isinstance(call, Read) else super().call(call)
+        return Ok(-7) if isinstance(call, Read) else super().call(call)
 
 class Mine(Store):
     def connect(self, node):

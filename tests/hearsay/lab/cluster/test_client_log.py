@@ -66,7 +66,7 @@ def test_after_its_end_or_on_a_full_disk_nothing_is_written_and_nothing_raised()
 
 def test_every_attempt_belongs_to_the_operation_under_way_when_it_was_made() -> None:
     ops = [
-        op_of(index, 3, Read("x"), Ok((None,)), (begun, begun + 50))
+        op_of(index, 3, Read("x"), Ok(None), (begun, begun + 50))
         for index, begun in enumerate((100, 200, 300))
     ]
     attempts = [Attempt(client="p3", node="n1", departed=at) for at in (310, 100, 150, 5)]

@@ -93,36 +93,36 @@ REQUESTS: list[tuple[Call, Request]] = [
 ]
 
 OUTCOMES: list[tuple[Call, Ending, Outcome]] = [
-    (READ, values(7), Ok((7,))),
-    (READ, values(None), Ok((None,))),
+    (READ, values(7), Ok(7)),
+    (READ, values(None), Ok(None)),
     (WRITE, results(Executed()), Ok()),
-    (CAS, results(Executed((None,))), Ok((None,))),
-    (CAS, results(Executed((5,))), Ok((5,))),
+    (CAS, results(Executed((None,))), Ok(None)),
+    (CAS, results(Executed((5,))), Ok(5)),
     (WRITE, results(Refused("not a list")), Failed("not a list")),
     (Dequeue("x"), results(Executed()), Ok()),
     (
         Contains("x", 2),
         CallAnswered(Values(LogIndex(3), Consistency.LINEARIZABLE, ((1, 2),))),
-        Ok((True,)),
+        Ok(True),
     ),
-    (Contains("x", 2), values(None), Ok((False,))),
-    (Acquire("m", "p"), results(Executed((None,))), Ok((0,))),
+    (Contains("x", 2), values(None), Ok(False)),
+    (Acquire("m", "p"), results(Executed((None,))), Ok(0)),
     (Acquire("m", "p"), results(Executed(("q",))), Failed("held by q")),
     (Release("m", "p"), results(Executed(("p",))), Ok()),
     (Release("m", "p"), results(Executed((None,))), Failed("held by None")),
-    (GenerateId("i"), results(Executed((7,))), Ok((7,))),
+    (GenerateId("i"), results(Executed((7,))), Ok(7)),
     (Transfer("b", "x", "y", 3), results(Executed((-3,)), Executed((3,))), Ok()),
-    (Dequeue("x"), results(Executed((4,))), Ok((4,))),
-    (TXN, results(Executed(((1, 2),))), Ok(((1, 2),))),
-    (PUT, results(Executed()), Ok((True,))),
-    (PUT, results(Refused("append to 'x@2', which is not a list")), Ok((False,))),
+    (Dequeue("x"), results(Executed((4,))), Ok(4)),
+    (TXN, results(Executed(((1, 2),))), Ok((1, 2))),
+    (PUT, results(Executed()), Ok(True)),
+    (PUT, results(Refused("append to 'x@2', which is not a list")), Ok(False)),
     (
         PUT,
         results(Refused("request 3 is outdated: c has already sent 4")),
         Failed("request 3 is outdated: c has already sent 4"),
     ),
-    (SEND, results(Executed(((5, 6, 7),))), Ok((2,))),
-    (POLL, values((5, 6, 7), None), Ok(((1, 6, 2, 7), ()))),
+    (SEND, results(Executed(((5, 6, 7),))), Ok(2)),
+    (POLL, values((5, 6, 7), None), Ok((1, 6, 2, 7), ())),
     *((call, CallRefused("no leader"), Failed("no leader")) for call in (READ, WRITE, CAS)),
     *((call, CallTimedOut("silence"), Indeterminate("silence")) for call in (READ, WRITE, CAS)),
 ]
@@ -162,7 +162,7 @@ def test_the_store_lets_one_put_win_each_version() -> None:
         answer = machine.apply(Entry(Term(1), LogIndex(1), None, request.commands))
         return outcome_of(PUT, CallAnswered(Results(answer.position, answer.results)))
 
-    assert [put(5, 0), put(6, 0), put(7, 1)] == [Ok((True,)), Ok((False,)), Ok((True,))]
+    assert [put(5, 0), put(6, 0), put(7, 1)] == [Ok(True), Ok(False), Ok(True)]
     assert machine.read(("x",)) == ((7, 2),)
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Node
+from hearsay import Files, Node
 from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.errors import MalformedSchedule
@@ -49,16 +49,21 @@ async def test_all_nodes_lose_what_they_had_not_synced_before_a_kill(tmp_path: P
 
 
 @pytest.mark.live
-async def test_what_setup_has_stored_survives(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_durable", [True, False])
+async def test_what_setup_has_stored_is_durable_at_start(
+    tmp_path: Path, *, is_durable: bool
+) -> None:
     async def setup(_: object, nodes: Sequence[Node]) -> None:
         assert await system.add(len(nodes) - 1, 1)
 
     prepared = type("Prepared", (type(on_disk),), {"setup": setup, "syncs": False})()
+    if not is_durable:
+        prepared.files = Files(durable_at_start=False)
     system = Watched(prepared, 1, tmp_path, random.Random(1), faults=[OUTAGE])
     async with system:
         assert await system.add(0, 2)
         await undo(await inject(OUTAGE, system.parts, random.Random(1)), system.parts)
-        assert await system.read(0) == (1,)
+        assert await system.read(0) == (1,) * is_durable
 
 
 def test_a_schedule_chooses_what_survives() -> None:

@@ -78,7 +78,7 @@ def test_a_malformed_answer_is_quoted_with_its_flaw(
 def test_a_proper_answer_is_taken(
     workload: str, call: Call, body: dict[str, Any], value: Any
 ) -> None:
-    assert Answered(workload, body).call(call) == Ok((value,))
+    assert Answered(workload, body).call(call) == Ok(value)
 
 
 def test_any_json_is_an_identifier() -> None:

@@ -35,7 +35,7 @@ class Answered(Client):
 def test_each_call_is_one_request_with_maelstroms_fields() -> None:
     client = Answered({"offset": 3, "msgs": {"0": [[2, 9], [3, 7]]}, "offsets": {"1": 1}})
     outcomes = [client.call(call) for call in (SEND, POLL, COMMIT, LIST)]
-    assert outcomes == [Ok((3,)), Ok(((2, 9, 3, 7), ())), Ok(), Ok((None, 1))]
+    assert outcomes == [Ok(3), Ok((2, 9, 3, 7), ()), Ok(), Ok(None, 1)]
     assert client.requests == [
         {"type": "send", "key": "0", "msg": 7},
         {"type": "poll", "offsets": {"0": 2, "1": 0}},
@@ -47,7 +47,7 @@ def test_each_call_is_one_request_with_maelstroms_fields() -> None:
 @pytest.mark.parametrize("nothing", [None, {}, {"0": None}])
 def test_null_means_nothing(nothing: object) -> None:
     client = Answered({"msgs": nothing, "offsets": nothing})
-    assert [client.call(POLL), client.call(LIST)] == [Ok(((), ())), Ok((None, None))]
+    assert [client.call(POLL), client.call(LIST)] == [Ok((), ()), Ok(None, None)]
 
 
 @pytest.mark.parametrize(

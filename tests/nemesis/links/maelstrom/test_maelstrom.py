@@ -48,7 +48,7 @@ async def wait_for(system: LiveSystem, *messages: list[int]) -> None:
     """Wait until the nodes, in their order, hold exactly these messages."""
     for node, known in enumerate(messages):
         async with asyncio.timeout(PATIENCE_S):
-            while await call(system, node, Read("k0")) != Ok((tuple(known),)):
+            while await call(system, node, Read("k0")) != Ok(tuple(known)):
                 pass
 
 
@@ -77,7 +77,7 @@ async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
         assert await call(system, 0, Increment("k0", 3)) == Ok()
         await system.nodes.kill(system.names[0])
         await system.nodes.start(system.names[0])
-        assert await call(system, 0, Read("k0")) == Ok((3,)), "nobody kills the service"
+        assert await call(system, 0, Read("k0")) == Ok(3), "nobody kills the service"
 
 
 async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
@@ -86,7 +86,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
         directory, rng = tmp_path / run, random.Random(1)
         async with LiveSystem(same, 1, directory, rng, workload="counter") as system:
             assert await call(system, 0, Increment("k0", 3)) == Ok()
-            assert await call(system, 0, Read("k0")) == Ok((3,))
+            assert await call(system, 0, Read("k0")) == Ok(3)
 
 
 @pytest.mark.parametrize(
