@@ -31,7 +31,7 @@ from hearsay.histories.call import (
     Send,
     Txn,
 )
-from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
     Calls,
@@ -75,7 +75,7 @@ class LogsWorkload(MixedWorkload):
     """Transactions of one step, which sends a message or polls a log."""
 
     answers: Answers = {Txn: {Send: OFFSET, Poll: MESSAGES}}
-    codec = Logs()
+    codec = OffsetLogs()
 
     def call(self, key: Key, process: ProcessId, number: int) -> Call:
         del process

@@ -135,6 +135,9 @@ class Disks(Attachment):
             supply.close()
 
     async def rest(self, node: NodeId) -> None:
+        if node in self._disks:
+            self._forget_errors(node)
+            self._disks[node].has_failed = False
         if node in self._supplies:
             await asyncio.to_thread(self._supplies[node].rest)
 
@@ -156,9 +159,6 @@ class Disks(Attachment):
     @asynccontextmanager
     async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
         del process
-        if node in self._disks:
-            self._forget_errors(node)
-            self._disks[node].has_failed = False
         if (supply := self._supplies.get(node)) is not None:
             await asyncio.to_thread(supply.wake)
         yield Launch()

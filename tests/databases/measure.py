@@ -17,6 +17,7 @@ import typer
 
 from hearsay.base.files import replace_file
 from hearsay.base.wall_clock import monotonic_seconds, utc_now
+from tests.commands import command
 from tests.databases import record
 from tests.databases.page import PAGE, page_of
 from tests.databases.record import Hunted, Search, Tries
@@ -31,7 +32,6 @@ from tests.databases.trial import (
     new_store,
     trial_of,
 )
-from tests.hearsay.cli.hearsay import command
 from tests.processes import ROOT
 
 LOG: Final = STORES / "log.txt"

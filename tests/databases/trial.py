@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.exit_codes import ExitCode
+from tests.commands import command
 from tests.databases.record import Finding, Tries, system_of
 from tests.databases.servers import environment_for
-from tests.hearsay.cli.hearsay import command
 from tests.processes import ROOT
 
 STORES: Final = Path(tempfile.gettempdir(), f"hearsay-trials-{os.getuid()}")

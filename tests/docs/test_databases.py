@@ -7,8 +7,8 @@ import runpy
 
 import pytest
 
+from tests.commands import hearsay_here
 from tests.databases import record
-from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
+from tests.commands import hearsay_here
 from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
-from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 from tests.tidy.source_tree import parsed
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay, hearsay_here
+from tests.commands import hearsay, hearsay_here
 from tests.processes import ROOT
 
 STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate"})

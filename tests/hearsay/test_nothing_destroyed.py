@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.runtime import configuration
 from hearsay.system_under_test.hosts.isolation import isolated
 from hearsay.system_under_test.processes import linux
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored
 from tests.system_under_test.hosts.allowed import require_hosts
 

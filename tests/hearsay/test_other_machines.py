@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
 
 CONDA = """

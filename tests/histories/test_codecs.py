@@ -34,7 +34,7 @@ from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
 from hearsay.histories.formats.codecs.echoes import Echoes
-from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.formats.codecs.orders import Presence, Subkeys
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
@@ -146,21 +146,21 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
         (Echoes(), ("echo", "a", "ok", "b"), Exchange(ECHO, Ok("b"))),
         (Echoes(), ("echo", "a", "ok", {"echo": "b"}), Exchange(ECHO, Ok("b"))),
         (
-            Logs(),
+            OffsetLogs(),
             ("send", [["send", 7, "a"]], "ok", [["send", 7, [4, "a"]]]),
             Exchange(Txn("", (Send("7", "a"),)), Ok(4)),
         ),
         (
-            Logs(),
+            OffsetLogs(),
             ("send", ["x", "a"], "ok", ["x", [None, "a"]]),
             Exchange(Txn("", (Send("x", "a"),)), Ok(None)),
         ),
         (
-            Logs(),
+            OffsetLogs(),
             ("poll", [["poll"]], "ok", [["poll", {"x": [[4, "a"], [5, "b"]]}]]),
             Exchange(Txn("", (Poll("x"),)), Ok((4, "a", 5, "b"))),
         ),
-        (Logs(), ("poll", None, "ok", {}), Exchange(Txn("", ()), Ok())),
+        (OffsetLogs(), ("poll", None, "ok", {}), Exchange(Txn("", ()), Ok())),
         (
             Subkeys(),
             ("read", None, "ok", [3, [None, "3_1", "3_0"]]),
@@ -254,9 +254,9 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
         (Versions(), ("put", "a", "ok", "a"), "the key's expected version"),
         (Versions(), ("put", ["a", "b"], "ok", None), "not a whole number"),
         (Echoes(), ("read", 3, "ok", 3), "not an operation of this test"),
-        (Logs(), ("txn", 3, "ok", 3), "needs steps like"),
-        (Logs(), ("txn", [["r", 1, None]], "ok", None), "not a possible step"),
-        (Logs(), ("poll", None, "ok", {"x": 3}), "must return pairs"),
+        (OffsetLogs(), ("txn", 3, "ok", 3), "needs steps like"),
+        (OffsetLogs(), ("txn", [["r", 1, None]], "ok", None), "not a possible step"),
+        (OffsetLogs(), ("poll", None, "ok", {"x": 3}), "must return pairs"),
         (REGISTERS, ("txn", [["append", 1, 2]], "ok", None), "[:w key value]"),
         (LISTS, ("txn", [["r", 1, None]], "ok", [["r", 2, None]]), "different steps"),
     ],
@@ -281,7 +281,7 @@ def test_a_consumer_reads_on_from_its_last_poll_that_counted() -> None:
     def starts(*calls: Asked) -> list[int | None]:
         steps = [
             step
-            for reading in readings(Logs(), *calls)
+            for reading in readings(OffsetLogs(), *calls)
             if isinstance(reading, Exchange) and isinstance(reading.call, Txn)
             for step in reading.call.micro
         ]
@@ -302,7 +302,7 @@ def test_a_consumer_reads_on_from_its_last_poll_that_counted() -> None:
 def test_aborted_transaction_keeps_its_polls_and_loses_its_sends() -> None:
     sent: Data = ["send", "x", 1]
     seen: Data = ["poll", {"y": [[0, 2]]}]
-    assert readings(Logs(), ("txn", [sent, ["poll"]], "fail", [sent, seen])) == [
+    assert readings(OffsetLogs(), ("txn", [sent, ["poll"]], "fail", [sent, seen])) == [
         Exchange(Txn("", (Send("x", 1), Poll("y"))), Failed("failed", partial=(None, (0, 2))))
     ]
 

@@ -18,7 +18,7 @@ from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
 from hearsay.histories.formats.codecs.echoes import Echoes
-from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.formats.codecs.orders import Presence, Subkeys
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
@@ -50,8 +50,8 @@ JEPSENS: list[tuple[Codec, list[Call]]] = [
     (Versions(), [("put", {"value": "a", "version": 0}, None), ("get", None, ["a", 1])]),
     (LISTS, [("txn", [["append", 1, 2], ["r", 1, None]], [["append", 1, 2], ["r", 1, [2]]])]),
     (REGISTERS, [("txn", [0, [["w", 1, 2]]], [0, [["w", 1, 2]]])]),
-    (Logs(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
-    (Logs(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
+    (OffsetLogs(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
+    (OffsetLogs(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
 ]
 PORCUPINES: list[tuple[Codec, list[Call]]] = [
     (Registers(), [("put", {"Value": 1}, {}), ("get", {}, {"Value": 1, "Found": True})]),

@@ -9,8 +9,8 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import FAULT_KINDS, is_usual
 from hearsay.nemesis.links.conditions import Condition
 from hearsay.nemesis.toml_schedule import read
+from tests.fake_system import node_names
 from tests.golden_files import GoldenFiles
-from tests.nemesis.fake_system import node_names
 from tests.tidy.source_tree import ROOT
 
 NODES = node_names(5)

@@ -19,8 +19,8 @@ from hearsay.nemesis.inject import inject
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named
+from tests.fake_system import FakeSystem, node_names
 from tests.fault_strategies import arrange, faults
-from tests.nemesis.fake_system import FakeSystem, node_names
 
 N9 = Named((NodeId("n0"), NodeId("n9")))
 

@@ -40,7 +40,7 @@ from hearsay.nemesis.links.conditions import (
 )
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
-from tests.nemesis.fake_system import FakeSystem, node_names
+from tests.fake_system import FakeSystem, node_names
 
 REVERSIBLE: tuple[Fault, ...] = (
     Isolate(Leader()),

@@ -14,7 +14,7 @@ from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import Injected, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
-from tests.nemesis.fake_system import FakeSystem, node_names
+from tests.fake_system import FakeSystem, node_names
 
 N0, N1, N2, N3, N4 = node_names(5)
 

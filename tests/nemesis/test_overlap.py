@@ -27,7 +27,7 @@ from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.target import Named
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
-from tests.nemesis.supervisor.supervised import require_supervisor
+from tests.supervised import require_supervisor
 from tests.system_under_test.gossip_raft.watched import done
 from tests.system_under_test.nodes.test_recovery import LISTENS, Recovering
 

@@ -12,7 +12,7 @@ from hearsay.nemesis.effects import Link
 from hearsay.nemesis.errors import ImpossibleShape
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.network import FlappingPrimary
-from tests.nemesis.fake_system import cuts_in, node_names
+from tests.fake_system import cuts_in, node_names
 
 
 def orders(smallest: int = 1) -> st.SearchStrategy[list[NodeId]]:

@@ -17,7 +17,7 @@ from hearsay.nemesis.faults.process import Kill, Pause, Terminate
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named
-from tests.nemesis.fake_system import node_names
+from tests.fake_system import node_names
 
 THREE = node_names(3)
 HALF_MINUTE = Nanos(30 * SECOND)

@@ -13,7 +13,7 @@ from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
-from tests.nemesis.fake_system import node_names
+from tests.fake_system import node_names
 
 
 @pytest.mark.parametrize(("count", "minority"), [(1, 1), (2, 1), (3, 1), (5, 2), (7, 3)])

@@ -19,8 +19,8 @@ from hearsay.nemesis.faults.network import (
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.schedule import Schedule, Timed, decode, encode
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
+from tests.fake_system import node_names
 from tests.fault_strategies import arrange, schedules
-from tests.nemesis.fake_system import node_names
 
 EVERY_FAULT: tuple[Fault, ...] = (
     Isolate(Named((NodeId("n0"), NodeId("n2")))),

@@ -28,7 +28,7 @@ from hearsay.nemesis.supported import Means, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
-from tests.nemesis.fake_system import node_names
+from tests.fake_system import node_names
 from tests.system_under_test.test_definition import Base, method, system
 
 THREE = node_names(3)

@@ -23,7 +23,7 @@ from hearsay.nemesis.target import (
     describe_target,
     resolve,
 )
-from tests.nemesis.fake_system import node_names
+from tests.fake_system import node_names
 
 N0, N1, N2, N3, N4 = node_names(5)
 CHAIN_ROLES = (Puller(), Relay(), ChainEnd())

@@ -12,7 +12,7 @@ from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.nemesis.toml_schedule import read, write
-from tests.nemesis.fake_system import node_names
+from tests.fake_system import node_names
 
 NODES = node_names(3)
 GOOD = """\

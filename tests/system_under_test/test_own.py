@@ -18,7 +18,7 @@ from hearsay.nemesis.catalogue import STOCK
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunStore
-from tests.hearsay.cli.hearsay import hearsay, hearsay_here
+from tests.commands import hearsay, hearsay_here
 from tests.processes import ROOT
 from tests.system_under_test.nodes.test_launcher import survivors
 

@@ -9,7 +9,7 @@ from hearsay.histories.formats.codec import Codec, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.codecs.logs import Logs
+from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE
 from hearsay.histories.formats.codecs.versions import Versions
@@ -17,7 +17,7 @@ from hearsay.histories.formats.entry import HistoryEntry
 
 _CODECS: Final[tuple[Codec, ...]] = (
     *(ANY_STORE, Registers(), Texts(), Sets(), Counters(), Queues(), Locks(), Identifiers()),
-    *(Banks(), Logs(), Versions()),
+    *(Banks(), OffsetLogs(), Versions()),
 )
 
 

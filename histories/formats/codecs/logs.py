@@ -29,7 +29,7 @@ _SEEK: Final = "seek-to-beginning?"
 
 
 @dataclass(frozen=True, slots=True)
-class Logs:
+class OffsetLogs:
     """The codec of transactions that send messages to logs and poll them.
 
         [[:send k 7]     [:poll]]
@@ -117,7 +117,7 @@ class Logs:
 
 
 @dataclass(frozen=True, slots=True)
-class RawLogs(Logs):
+class RawLogs(OffsetLogs):
     """The codec for histories of Hearsay's ``log`` workload.
 
     The base class parses sends and polls, which refer to offsets in a log. This class adds

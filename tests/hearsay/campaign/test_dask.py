@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay
+from tests.commands import hearsay
 from tests.hearsay.cli.running.test_campaign import (
     SIMULATED,
     check_complete,

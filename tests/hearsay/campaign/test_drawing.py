@@ -24,9 +24,9 @@ from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
+from tests.commands import hearsay
 from tests.hearsay.campaign.findings import failing, ran, shrunk
 from tests.hearsay.campaign.test_conduct import Nobody
-from tests.hearsay.cli.hearsay import hearsay
 from tests.hearsay.library.test_shrink import store as store  # noqa: PLC0414  A fixture.
 from tests.hearsay.library.test_shrink import story
 from tests.processes import ROOT
@@ -298,7 +298,7 @@ def test_a_missing_server_is_told_once_and_leaves_nothing_to_resume(tmp_path: Pa
 def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     system = (
         "--system",
-        str(ROOT / "tests/system_under_test/sets_on_disk.py"),
+        str(ROOT / "tests/sets_on_disk.py"),
         "--set",
         "syncs=no",
     )

@@ -18,7 +18,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import hearsay
+from tests.commands import hearsay
 from tests.hearsay.runs.test_index import INVALID
 from tests.processes import ROOT
 

@@ -12,7 +12,7 @@ from typer.main import get_command
 from hearsay.cli.main import app
 from hearsay.runs.options import RunOptions
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import command
+from tests.commands import command
 from tests.hearsay.runs.test_index import stored
 from tests.processes import python
 from tests.sampling import deep_after

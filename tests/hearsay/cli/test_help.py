@@ -11,7 +11,7 @@ from typer.main import get_command
 
 from hearsay.cli.main import app
 from hearsay.runs.resolve import read_options
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 
 def walk(command: Any, *path: str) -> Iterator[tuple[tuple[str, ...], Any]]:

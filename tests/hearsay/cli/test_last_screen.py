@@ -12,7 +12,7 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.text import SCREEN_ROWS
 from hearsay.report.wrapping import rows_of
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
 WIDTH = 80

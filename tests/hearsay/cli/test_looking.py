@@ -19,7 +19,7 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import history_of
 from hearsay.report.log import SOURCES, read_run_log
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 
 @pytest.fixture(scope="module")

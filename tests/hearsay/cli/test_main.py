@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here
+from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, python
 
 ENDINGS = {

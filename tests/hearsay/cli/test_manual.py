@@ -10,7 +10,7 @@ from rich.console import Console
 
 from hearsay.cli.manual import find_page, pages
 from hearsay.cli.markdown import Page
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.tidy.source_tree import ROOT, python_files, relative
 
 _TEMPLATES = (".html", ".jinja", ".toml", ".txt", ".yml")

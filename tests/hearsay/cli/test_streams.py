@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import command
+from tests.commands import command
 from tests.processes import TIMEOUT_S
 
 STALE = "0: write x 1: ok [0, 1]\n0: write x 2: ok [2, 3]\n0: read x -> 1 [4, 5]\n"

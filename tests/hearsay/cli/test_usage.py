@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
 from hearsay.workloads.catalogue import names_of_workloads
-from tests.hearsay.cli.hearsay import hearsay, hearsay_here
+from tests.commands import hearsay, hearsay_here
 from tests.processes import python
 from tests.tidy.source_tree import ROOT
 

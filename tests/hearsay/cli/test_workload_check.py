@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 WRITE_SKEW_EDN = """
 {:index 0 :type :invoke :process 0 :f :txn :value [[:r :x nil] [:append :y 1]]}

@@ -22,7 +22,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import history_of
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 
 class TraceEvent(Struct, forbid_unknown_fields=True):

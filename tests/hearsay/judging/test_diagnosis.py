@@ -29,8 +29,8 @@ from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
+from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
-from tests.nemesis.fake_system import cuts_in
 from tests.sampling import deep_after
 from tests.zoo.command import SHRUNK
 

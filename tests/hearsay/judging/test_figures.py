@@ -25,7 +25,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.workloads.options import Setting
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 LINE = "figures msgs-per-op 0.75, all-msgs-per-op 1.25, availability 0.75"
 WRITE_AND_READ = [

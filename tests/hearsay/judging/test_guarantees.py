@@ -14,7 +14,7 @@ from hearsay.checker.verdict import Observations, Valid
 from hearsay.judging.guarantees import GUARANTEES, with_guarantee
 from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 REGISTER = "0: write x 1: ok [0, 1]\n1: read x -> 1 [2, 3]\n"
 STALE = """

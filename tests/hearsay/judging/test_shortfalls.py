@@ -16,7 +16,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 
 def stored(

@@ -33,7 +33,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.user_code.client import Done, OperationClient
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.generators.base import Calls
-from tests.nemesis.fake_system import FakeSystem
+from tests.fake_system import FakeSystem
 
 
 class Client(OperationClient):

@@ -15,7 +15,7 @@ from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import caught_live, command, hearsay_here
+from tests.commands import caught_live, command, hearsay_here
 from tests.processes import TIMEOUT_S, wait_until_dead
 from tests.zoo.test_command import zoo
 

@@ -11,7 +11,7 @@ from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.runs.store import RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 pytestmark = pytest.mark.live
 

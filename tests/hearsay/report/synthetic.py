@@ -36,7 +36,7 @@ from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from tests.checker.verdicts import valid
-from tests.nemesis.fake_system import cuts_in
+from tests.fake_system import cuts_in
 from tests.ops import op_of
 
 NODES: Final = ("n0", "n1", "n2")

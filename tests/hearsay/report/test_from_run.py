@@ -17,7 +17,7 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.report import from_run
 from hearsay.report.from_run import messages_of, store_verdict
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
 PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})

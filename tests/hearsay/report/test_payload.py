@@ -35,6 +35,7 @@ from hearsay.report.payload import (
     sample_of,
     to_script_json,
 )
+from tests.fake_system import cuts_in
 from tests.hearsay.report.hostile import NASTY
 from tests.hearsay.report.synthetic import (
     EMPTY_CLUSTER,
@@ -45,7 +46,6 @@ from tests.hearsay.report.synthetic import (
     two_leaders,
 )
 from tests.hearsay.report.unpacking import unpacked
-from tests.nemesis.fake_system import cuts_in
 from tests.ops import op_of
 
 

@@ -32,7 +32,7 @@ from hearsay.runs.resolve import read_options, workload_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
 from hearsay.workloads.errors import BadOption
 from hearsay.workloads.generators.base import Context
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 SOURCE = """
 from dataclasses import dataclass

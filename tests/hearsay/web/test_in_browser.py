@@ -15,7 +15,7 @@ from playwright.sync_api import Page, expect, sync_playwright
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import command
+from tests.commands import command
 from tests.hearsay.runs.test_index import judge, stored
 from tests.hearsay.web.test_app import finished, journal_of, name_of, store
 from tests.processes import ROOT

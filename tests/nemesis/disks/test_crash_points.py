@@ -16,7 +16,7 @@ from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.effects import CALLS, Evidence, Moment
 from hearsay.system_under_test.processes import tree
-from tests.nemesis.supervisor.supervised import Supervised, supervised
+from tests.supervised import Supervised, supervised
 
 pytestmark = pytest.mark.live
 

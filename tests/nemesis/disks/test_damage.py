@@ -28,12 +28,12 @@ from hearsay.nemesis.faults.disk import FillDisk, TearLog
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.definition import with_settings
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 
-SYSTEM = ROOT / "tests" / "system_under_test" / "sets_on_disk.py"
+SYSTEM = ROOT / "tests" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
 
 

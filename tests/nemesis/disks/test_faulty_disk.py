@@ -14,7 +14,7 @@ from hearsay.nemesis.effects import Evidence
 from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import Hold
-from tests.nemesis.supervisor.supervised import supervised
+from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
-from tests.hearsay.cli.hearsay import hearsay
+from tests.commands import hearsay
 from tests.system_under_test import over_udp
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]

@@ -19,8 +19,8 @@ from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.nemesis.supervisor.filter import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
 from hearsay.system_under_test.processes import tree
-from tests.nemesis.supervisor.supervised import supervised
 from tests.processes import TIMEOUT_S
+from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
 

@@ -31,7 +31,7 @@ from hearsay.system_under_test.hosts.isolation import isolated
 from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import UserThread
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.processes import TIMEOUT_S, python
 
 N0 = NodeId("n0")

@@ -17,7 +17,7 @@ from hearsay.histories.op import FOREVER
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.runs.test_index import stored
 
 HISTORY = parse_history(

@@ -16,7 +16,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.judging.judge import judge
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.processes import python
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 
 def serial(*calls: str) -> str:

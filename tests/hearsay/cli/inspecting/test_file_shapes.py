@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 VALID, INVALID, REFUSED = 0, 1, 2
 Json = dict[str, Any]

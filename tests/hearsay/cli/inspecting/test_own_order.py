@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 Call = tuple[int, str, str, str]
 """A process, the type of the completion, the function, and the value as EDN."""

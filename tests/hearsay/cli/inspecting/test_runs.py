@@ -13,7 +13,7 @@ from hearsay.cli.inspecting.runs import moment
 from hearsay.runs.index import FILE_NAME
 from hearsay.runs.options import RunOptions
 from tests.checker.verdicts import valid
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored
 
 

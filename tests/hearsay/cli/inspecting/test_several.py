@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 
 VALID = b"0: write x 1 [0, 1]\n1: read x -> 1 [2, 3]\n"
 INVALID = b"0: write x 1 [0, 1]\n0: write x 2 [2, 3]\n1: read x -> 1 [4, 5]\n"

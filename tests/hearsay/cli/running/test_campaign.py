@@ -12,7 +12,7 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from hearsay.runs.index import RunFilter
-from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here
+from tests.commands import command, hearsay, hearsay_here
 from tests.hearsay.runs.searching import search_runs
 from tests.processes import ROOT
 

@@ -17,7 +17,7 @@ from hearsay.driver.planning import live_options
 from hearsay.library import run as library
 from hearsay.live.run import Incomplete
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.processes import ROOT
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.runs.store import RunStore
-from tests.hearsay.cli.hearsay import hearsay
+from tests.commands import hearsay
 from tests.processes import ROOT, TIMEOUT_S
 
 SYSTEM = """

@@ -15,7 +15,7 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import hearsay_here
+from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
 BAD_SEED = 4

@@ -13,7 +13,7 @@ import pytest
 from hearsay.base.exit_codes import ExitCode
 from hearsay.lab.simulated.run import read_plan
 from hearsay.runs.store import RunStore
-from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here
+from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, TIMEOUT_S
 
 FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")

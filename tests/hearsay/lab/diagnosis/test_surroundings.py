@@ -22,7 +22,7 @@ from hearsay.histories.history import FaultWindow
 from hearsay.judging.faults_around import faults_of
 from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
 from tests.checker.raft.scripts import booted
-from tests.nemesis.fake_system import cuts_in
+from tests.fake_system import cuts_in
 
 
 def fault(kind: str, node: str, detail: str = "") -> FaultWindow:

@@ -16,7 +16,7 @@ from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore
-from tests.hearsay.cli.hearsay import caught_live, hearsay, hearsay_here
+from tests.commands import caught_live, hearsay, hearsay_here
 
 pytestmark = pytest.mark.live
 

@@ -20,8 +20,8 @@ from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.filter import Trap
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler
 from hearsay.nemesis.supervisor.supervisor import Supervisor
-from tests.nemesis.supervisor.supervised import require_supervisor
 from tests.processes import ROOT, TIMEOUT_S
+from tests.supervised import require_supervisor
 
 # Not ``preexec_fn``: that runs gRPC's fork handlers, which abort if another test has used gRPC.
 _LAUNCHER = """

@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membershi
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
 from hearsay.system_under_test.processes.linux import pidfd_open
 from hearsay.system_under_test.processes.ports import ReservedPort
-from tests.hearsay.cli.hearsay import command, hearsay, hearsay_here
+from tests.commands import command, hearsay, hearsay_here
 from tests.processes import TIMEOUT_S, eventually, wait_until_dead
 
 STOP_TIMEOUT_S = 20
