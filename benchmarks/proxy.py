@@ -31,7 +31,7 @@ from benchmarks.proxy_peers import (
     serve_calls,
 )
 from hearsay.base.wall_clock import cpu_seconds
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 

@@ -63,13 +63,14 @@ if TYPE_CHECKING:
     from hearsay.library.judged_run import JudgedRun
     from hearsay.library.judgement import Judgement
     from hearsay.library.run import run
-    from hearsay.nemesis.effects import Evidence
-    from hearsay.system_under_test.fault import fault
-    from hearsay.system_under_test.maelstrom.client import MaelstromClient, MaelstromError
-    from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+    from hearsay.nemesis.conditions import Evidence
+    from hearsay.system_under_test.maelstrom import (
+        MaelstromClient,
+        MaelstromError,
+        MaelstromNetwork,
+    )
     from hearsay.system_under_test.multiplexed import InnerCall, Multiplexed
-    from hearsay.system_under_test.node import Node
-    from hearsay.system_under_test.programs import find_program
+    from hearsay.system_under_test.node import Node, find_program
     from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
     from hearsay.system_under_test.system import (
@@ -80,6 +81,7 @@ if TYPE_CHECKING:
         Replicated,
         Settling,
         System,
+        fault,
     )
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
@@ -190,17 +192,14 @@ _MODULES: Final = {
     "library.run": "run",
     "base.mistakes": "UserCodeFailed",
     "system_under_test.multiplexed": "InnerCall Multiplexed",
-    "nemesis.effects": "Evidence",
-    "system_under_test.fault": "fault",
-    "system_under_test.node": "Node",
-    "system_under_test.programs": "find_program",
+    "nemesis.conditions": "Evidence",
+    "system_under_test.maelstrom": "MaelstromClient MaelstromError MaelstromNetwork",
+    "system_under_test.node": "Node find_program",
+    "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
     "system_under_test.system": (
-        "Client Command Controlled Reconfigurable Replicated Settling System"
+        "Client Command Controlled Reconfigurable Replicated Settling System fault"
     ),
-    "system_under_test.settings": "Campaign Clients Defaults Files Logs",
-    "system_under_test.maelstrom.client": "MaelstromClient MaelstromError",
-    "system_under_test.maelstrom.network": "MaelstromNetwork",
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

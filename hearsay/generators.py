@@ -39,10 +39,10 @@ from hearsay.workloads.generators.base import (
     Phases,
     Repeat,
     TimeLimit,
+    draws_from,
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, Sleep, UntilOk
-from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.final_reads import read_all
 
 __all__ = [

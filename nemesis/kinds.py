@@ -14,7 +14,7 @@ from typing import Final, TypeAlias, get_args
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.old_names import OLD_FAULTS
 from hearsay.base.spelling import did_you_mean, not_one_of
-from hearsay.nemesis.effects import Moment
+from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.clock import (
     LEASE_DRIFT_PPM,
@@ -24,17 +24,19 @@ from hearsay.nemesis.faults.clock import (
     SlightDrift,
     StrobeClock,
 )
-from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
+    FlipBit,
+    LoseDisk,
     LosePower,
     ReadOnlyDisk,
+    RestoreFile,
     SlowDisk,
     TearLog,
+    TruncateFile,
+    ZeroBlock,
 )
-from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
@@ -57,6 +59,7 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
     Throttle,
 )
+from hearsay.nemesis.faults.operator import Custom, RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_MIN

@@ -13,7 +13,7 @@ from typing import Final
 
 from hearsay.base.names import NodeId
 from hearsay.histories.quantities import by_number, list_names
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape
 
 RING_MIN = 4

@@ -12,9 +12,16 @@ from enum import Enum, auto
 from typing import Any, Protocol
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.effects import Corruption, Evidence, Link, Moment, Tearing
+from hearsay.nemesis.conditions import (
+    ClockCondition,
+    Corruption,
+    DiskCondition,
+    Evidence,
+    Link,
+    Moment,
+    Tearing,
+)
 from hearsay.nemesis.links.conditions import Condition
-from hearsay.nemesis.machine import ClockCondition, DiskCondition
 from hearsay.system_under_test.nodes.holds import Holds
 
 

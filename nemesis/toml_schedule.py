@@ -17,12 +17,11 @@ from hearsay.base.durations import nanoseconds_in
 from hearsay.base.errors import WrongField
 from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.base.spelling import choose_from
-from hearsay.histories.misfit import Field, misfit_of
+from hearsay.histories.errors import Field, misfit_of
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
-from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.fitting import misfit_of_step
+from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     KINDS,
@@ -34,7 +33,14 @@ from hearsay.nemesis.kinds import (
     why_unknown,
 )
 from hearsay.nemesis.links.conditions import Condition
-from hearsay.nemesis.schedule import STEPS_MAX, TIME_MAX_NS, Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import (
+    STEPS_MAX,
+    TIME_MAX_NS,
+    Schedule,
+    Timed,
+    heal_at,
+    misfit_of_step,
+)
 from hearsay.nemesis.target import WORDS, parse_target
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.nemesis.trigger import Trigger

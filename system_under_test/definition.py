@@ -15,8 +15,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.base.old_names import OLD_MEMBERS
 from hearsay.base.spelling import not_one_of
-from hearsay.system_under_test.fault import fault_methods
-from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.settings import (
     Campaign,
     Clients,
@@ -26,9 +25,9 @@ from hearsay.system_under_test.settings import (
     require_positive,
     require_tuple,
 )
-from hearsay.system_under_test.system import BASES, Reconfigurable, System, overrides
+from hearsay.system_under_test.system import BASES, Reconfigurable, System, fault_methods, overrides
 from hearsay.workloads import options
-from hearsay.workloads.errors import BadOption
+from hearsay.workloads.options import BadOption
 
 NETWORKS: Final = ("proxies", "hosts")
 

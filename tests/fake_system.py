@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.effects import Evidence, Link
+from hearsay.nemesis.conditions import Evidence, Link
 from hearsay.nemesis.links.conditions import Condition, Cut
 from hearsay.system_under_test.nodes.holds import Holds
 

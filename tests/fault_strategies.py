@@ -12,19 +12,19 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hearsay.base.names import MS, Nanos, NodeId
-from hearsay.nemesis.effects import STEPS
+from hearsay.nemesis.conditions import STEPS
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
+    FlipBit,
+    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,
     TearLog,
 )
-from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
@@ -47,6 +47,7 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
     Throttle,
 )
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import (
     Condition,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.supervisor import trial
+from hearsay.nemesis.supervisor import supervisor as trial
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import ROOT

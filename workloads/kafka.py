@@ -38,9 +38,9 @@ from hearsay.workloads.generators.base import (
     EachWorker,
     Generator,
     Phases,
+    draws_from,
 )
 from hearsay.workloads.generators.consumers import CommittingConsumers, Consumers
-from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import (
     Key,

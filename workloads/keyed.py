@@ -31,11 +31,13 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Draws,
     Generator,
     Invoke,
     Step,
+    draw,
+    draws_from,
 )
-from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.generators.final_reads import read_all, read_once
 from hearsay.workloads.options import option
 

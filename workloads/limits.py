@@ -8,8 +8,7 @@ from typing import Final
 
 from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, FigureLimit
 from hearsay.workloads.base import Workload
-from hearsay.workloads.errors import BadOption
-from hearsay.workloads.options import NUMBER_MAX, Option, Setting
+from hearsay.workloads.options import NUMBER_MAX, BadOption, Option, Setting
 
 _OF_EVERY_RUN: Final = {
     MSGS_PER_OP: "messages between servers per operation, if the system records its messages"

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from hearsay.checker.base import Model
-from hearsay.checker.models.lists import AppendList
+from hearsay.checker.models.sequences import AppendList
 from hearsay.histories.call import Append, Call, Read
 from hearsay.histories.formats.codecs.containers import Lists
 from hearsay.workloads.keyed import Key, MixedWorkload

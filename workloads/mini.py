@@ -23,11 +23,13 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Draws,
     Generator,
     Invoke,
     Step,
+    draw,
+    draws_from,
 )
-from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 from hearsay.workloads.transactional import STORE, read_written

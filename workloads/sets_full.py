@@ -16,8 +16,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
-from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
+from hearsay.checker.by_workload.sets import MEASURES, SetFullChecker, stable_latencies
 from hearsay.checker.figures import Figure
 from hearsay.histories.history import History
 from hearsay.workloads.sets import SetWorkload

@@ -13,19 +13,20 @@ from enum import Enum
 from typing import Final, Literal
 
 from hearsay.checker.base import Checker
-from hearsay.checker.by_workload.own_writes import OwnWritesChecker
-from hearsay.checker.by_workload.replication import ReplicationChecker
+from hearsay.checker.by_workload.weak_isolation import OwnWritesChecker, ReplicationChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Draws,
     Generator,
     Invoke,
     Step,
+    draw,
+    draws_from,
 )
-from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import option

@@ -14,9 +14,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.answers import Tally, Terms, anomaly, without_origin
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History

@@ -12,8 +12,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
-from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.by_workload.answers import Tally, Terms, anomaly, without_origin
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History

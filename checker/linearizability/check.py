@@ -15,7 +15,6 @@ from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
-from hearsay.checker.errors import CheckerError
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import (
@@ -26,7 +25,7 @@ from hearsay.checker.linearizability.engines import (
     TINY_OPS_MAX,
     find,
 )
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker.linearizability.explanation import phrases
 from hearsay.checker.linearizability.explanation.explain import (
     explain,
     explain_loss,
@@ -41,6 +40,7 @@ from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
     Cause,
+    CheckerError,
     Inconclusive,
     Verdict,
     conclude,
@@ -319,14 +319,14 @@ def _explained(
 
     told = {each.symptom for each in shown}
     hidden: dict[str, Anomaly] = {}
-    if symptoms.LOST_WRITE in told:
-        misses = symptoms.Misses(history, ((key, parts[key]) for key in in_time()), model)
+    if phrases.LOST_WRITE in told:
+        misses = phrases.Misses(history, ((key, parts[key]) for key in in_time()), model)
         if misses.are_stale_reads():
-            stale = partial(replace, symptom=symptoms.STALE_READ)
-            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+            stale = partial(replace, symptom=phrases.STALE_READ)
+            shown = [stale(each) if each.symptom == phrases.LOST_WRITE else each for each in shown]
             told = {each.symptom for each in shown}
             if loss := misses.lost_in_a_crash():
-                hidden[symptoms.LOST_WRITE] = explain_loss(loss)
+                hidden[phrases.LOST_WRITE] = explain_loss(loss)
     for key in in_time():
         for anomaly in explain_origins(key, parts[key], model):
             hidden.setdefault(anomaly.symptom, anomaly)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from hearsay.checker.base import Budget, Model, State
 from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.search.look_ahead_in_orders import with_look_ahead
+from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.verdict import Cause
 from hearsay.histories.op import Op

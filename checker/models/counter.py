@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hearsay.checker.base import Inconsistent, Model
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.call import Call, Increment, Ok, Read, Scalar, Value
 from hearsay.histories.notation import describe_value
 

@@ -9,8 +9,14 @@ from typing import Final, Protocol
 
 from hearsay.checker.two_logs import TwoLogs
 from hearsay.checker.verdict import Anomaly, InvariantScope, Observations, Valid
-from hearsay.histories.cluster.trace import Answered, Applied, Booted, Committed, NodeEvent
-from hearsay.histories.cluster.trace_words import describe_event
+from hearsay.histories.cluster.trace import (
+    Answered,
+    Applied,
+    Booted,
+    Committed,
+    NodeEvent,
+    describe_event,
+)
 
 _PAPER = "Ongaro & Ousterhout 2014"
 

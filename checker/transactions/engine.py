@@ -10,7 +10,8 @@ from hearsay.checker.transactions import kernels
 from hearsay.checker.transactions.cycles import graph_kernels
 from hearsay.checker.transactions.inference import list_kernels, register_kernels
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
-from hearsay.checker.transactions.polygraph import timeline_kernels, visibility_kernels
+from hearsay.checker.transactions.polygraph import kernels as timeline_kernels
+from hearsay.checker.transactions.polygraph import visibility_kernels
 
 COMPILED_FROM: Final = 200_000
 """Kernels are run compiled if they will visit at least this many array elements.

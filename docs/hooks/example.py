@@ -17,9 +17,9 @@ from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import simulate
-from hearsay.report.from_run import store_verdict
+from hearsay.lab.simulated.store import write_run
+from hearsay.report.writing import store_verdict
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
 

@@ -34,15 +34,13 @@ from hearsay.driver.system_file import prepare, with_defaults
 from hearsay.judging.asked import Unpromised
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.clock import breaks_leases
-from hearsay.nemesis.faults.damage import is_damage
-from hearsay.nemesis.faults.disk import TearLog
+from hearsay.nemesis.faults.disk import TearLog, is_damage
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in, words_for
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import read_options, settings_in, workload_of
+from hearsay.runs.resolve import read_options, settings_in, stock_name, workload_of, workloads_of
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.runs.user_workloads import stock_name, workloads_of
 from hearsay.system_under_test.definition import variants_of, with_settings
 from hearsay.system_under_test.steps import STEP_WORKLOADS
 from hearsay.system_under_test.system import System, knows_leader, overrides

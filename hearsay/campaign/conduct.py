@@ -30,11 +30,11 @@ from hearsay.campaign.records import (
     Ran,
     Record,
     read_campaign,
+    subject_of,
     undone,
 )
 from hearsay.campaign.simulator import has_simulator
 from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, known_of, tasks_of, typed_runs
-from hearsay.campaign.subject import subject_of
 from hearsay.campaign.summary import Ending, is_finished
 from hearsay.campaign.task import Task, required_of
 from hearsay.library.shrink import default_jobs

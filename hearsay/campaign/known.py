@@ -11,8 +11,7 @@ from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
 from hearsay.campaign.task import Task
-from hearsay.checker.signatures import signature_of
-from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.checker.verdict import Invalid, Verdict, signature_of
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,

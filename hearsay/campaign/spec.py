@@ -23,15 +23,14 @@ from hearsay.campaign.known import KnownFailure, read_known
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
 from hearsay.driver.system_file import load_system, with_defaults
-from hearsay.histories.misfit import Field
+from hearsay.histories.errors import Field
 from hearsay.runs.limits import LIMITS, not_a_bug, seeds_of
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.resolve import read_options
+from hearsay.runs.resolve import read_options, workloads_of
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
-from hearsay.runs.user_workloads import workloads_of
 from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.fault import fault_methods
+from hearsay.system_under_test.system import fault_methods
 
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"

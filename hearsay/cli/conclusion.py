@@ -7,15 +7,15 @@ from collections.abc import Sequence
 
 from rich.console import Console
 
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.cli.planted_bug import style_verdict
+from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.cli.terminal import screen_width
 from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.report.text import (
+    COLOURS,
     FAULTS_MAX,
     SCREEN_ROWS,
     failure_lines,
@@ -25,8 +25,9 @@ from hearsay.report.text import (
     reason_lines,
     scope_lines,
 )
-from hearsay.report.wrapping import in_rows, rows_of
-from hearsay.runs.verdict_file import sentence
+from hearsay.report.wording import in_rows, rows_of
+from hearsay.runs.system_table import BUILT_IN, bugs_of
+from hearsay.runs.verdict_file import sentence, word
 
 
 def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> ExitCode:
@@ -77,3 +78,34 @@ def _statistics_line(run: JudgedRun) -> str:
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown; {faults}{unanswered}"
     )
+
+
+# --------------------------------------------------------------------------------------
+# List the planted bugs, and tell the user when a run did not detect one.
+
+
+def list_bugs(console: Console) -> ExitCode:
+    """Print the name of each bug, and what it does."""
+    for name, bug in bugs_of(BUILT_IN).items():
+        console.print(f"{name:20}  {bug.summary}")
+    return ExitCode.VALID
+
+
+def style_verdict(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
+    """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
+
+    A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
+    says what triggers the bug, and has the colour of an inconclusive verdict.
+    """
+    if bug is None or not isinstance(verdict, Valid):
+        return said, f"bold {COLOURS[word(verdict)]}"
+    return f"{unseen(bug)}\n{said}", COLOURS["inconclusive"]
+
+
+def unseen(bug: str, where: str = "this run") -> str:
+    """Return a message that says that a planted bug went undetected, and what triggers it.
+
+    ``where`` names the runs that missed it, such as "any of these runs".
+    """
+    needs = bugs_of(BUILT_IN)[bug].needs
+    return f"The planted bug {bug} was not detected in {where}. It needs {needs}."

@@ -109,7 +109,7 @@ TimeUnitOption = Annotated[
     str | None,
     typer.Option(
         help="Unit of the times in the file: s, ms, us or ns; guessed by default.",
-        autocompletion=one_of("histories.time_units:UNITS"),
+        autocompletion=one_of("histories.quantities:UNITS"),
         metavar="UNIT",
         rich_help_panel=READING,
     ),

@@ -95,8 +95,8 @@ from hearsay.workloads.generators.base import (
     Invoke,
     Pending,
     Step,
+    redrawn,
 )
-from hearsay.workloads.generators.draws import redrawn
 
 RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""

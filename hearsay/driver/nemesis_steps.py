@@ -11,7 +11,7 @@ from hearsay.base.names import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.effects import CLIENTS
+from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.errors import NemesisError, NobodyToHit
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo

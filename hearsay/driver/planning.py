@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from itertools import chain, pairwise
-from typing import Final
+from pathlib import Path
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
+from hearsay.base.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.seeds import derive
 from hearsay.checker.figures import AVAILABILITY
@@ -19,27 +22,40 @@ from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import PATIENCE, DriverOptions
 from hearsay.driver.system_file import load_catalogue
-from hearsay.driver.user_generator import generator_of
 from hearsay.histories.call import Call
+from hearsay.histories.errors import NotAValue
+from hearsay.histories.values import freeze_call
 from hearsay.judging.asked import checkers_of
+from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
 from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.kinds import ALL
 from hearsay.nemesis.plan import Pace, plan
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, Timed, check_fits, heal_at
 from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
-from hearsay.runs.schedule_file import load_schedule
 from hearsay.runs.store import RunDirectory
 from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.client_options import TXN_BURST
-from hearsay.workloads.generators.base import Calls, Generator, Phases, Repeat, Stagger, once
-from hearsay.workloads.generators.combinators import UntilOk
-from hearsay.workloads.generators.draws import draws_from
-from hearsay.workloads.generators.scripted import Scripted
+from hearsay.workloads.generators.base import (
+    Calls,
+    Completion,
+    Context,
+    Exhausted,
+    Generator,
+    Invoke,
+    Pending,
+    Phases,
+    Repeat,
+    Stagger,
+    Step,
+    draws_from,
+    once,
+)
+from hearsay.workloads.generators.combinators import Scripted, UntilOk
 
 ALL_AT_ONCE: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
@@ -232,3 +248,106 @@ def _drawn(
         calls,
         burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
     )
+
+
+# --------------------------------------------------------------------------------------
+# Ask the generator of a user's workload in such a way that its mistakes are blamed on it.
+
+Answer = TypeVar("Answer")
+
+STEP_MAX_S: Final = 10.0
+"""The time that a workload may take for one call; the whole run waits for it."""
+
+
+def generator_of(workload: Workload, argument: object, *, is_final: bool = False) -> Generator:
+    """Return ``workload.generator(argument)``, or its final generator.
+
+    For a user's workload, this function and the generator's methods raise ``UserCodeFailed`` if the
+    workload raises, hangs or returns nonsense.
+    """
+    make: Any = workload.final_generator if is_final else workload.generator
+    made: Generator
+    if is_stock(workload):
+        made = make(argument)
+        return made
+    is_plain = getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator)
+    method = (workload.final_calls if is_final else workload.calls) if is_plain else make
+    guard = _Guarded(f"the workload {workload.name}", method, WatchedThread(), Calls(()))
+    return guard.around(guard.ask(make, argument))
+
+
+@dataclass(frozen=True, slots=True)
+class _Guarded:
+    """Guards ``inner``, which the user's ``method`` has made; ``what`` names it in messages."""
+
+    what: str
+    method: Callable[..., object]
+    thread: WatchedThread
+    inner: Generator
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        answer: object = self.ask(self.inner.next, context)
+        match answer:
+            case Invoke(process, call), after if process in context.free:
+                try:
+                    return Invoke(process, freeze_call(call)), self.around(after)
+                except NotAValue as error:
+                    raise mistake_in(self.method, f"{self.what}: {error}") from error
+            case Pending() | Exhausted() as step, after:
+                return step, self.around(after)
+            case _:
+                raise mistake_in(
+                    self.method,
+                    f"{self.what}: next() returned {answer!r:.80}, not a pair of a step"
+                    " (Invoke for a free process, Pending or Exhausted) and a generator",
+                )
+
+    def update(self, completion: Completion) -> Generator:
+        if isinstance(self.inner, Calls):  # It runs no code of the user; that spares two switches.
+            return self
+        return self.around(self.ask(self.inner.update, completion))
+
+    def around(self, inner: Any) -> _Guarded:
+        if not (hasattr(inner, "next") and hasattr(inner, "update")):
+            raise mistake_in(
+                self.method,
+                f"{self.what}: {inner!r:.80} is not a generator; make one with hearsay.generators,"
+                " or yield the calls from calls(rng)",
+            )
+        return _Guarded(self.what, self.method, self.thread, inner)
+
+    def ask(self, function: Callable[[Any], Answer], argument: object) -> Answer:
+        def work() -> Answer:
+            with blaming(self.what, self.method):
+                return function(argument)
+
+        return self.thread.do(work, self.what, STEP_MAX_S)
+
+
+# --------------------------------------------------------------------------------------
+# Read a schedule of faults from a file: TOML written by hand, or JSON of a stored run.
+
+
+def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> Schedule:
+    """Read the schedule in the file ``name`` for a system with these nodes and faults.
+
+    Raises:
+        BadInput: The file is missing, malformed or does not fit the cluster; the message names
+            file, line and field.
+    """
+    file = Path(name)
+    try:
+        text = file.read_bytes()
+        if file.suffix == ".json":
+            stored = schedule.decode(text)
+            check_fits(stored, nodes)
+            catalogue.check(stored)
+            return stored
+        return toml_schedule.read(text.decode(), nodes, catalogue)
+    except OSError as error:
+        raise BadInput(f"--schedule: {name}: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        raise BadInput(f"--schedule: {name}: not UTF-8 at byte {error.start}") from error
+    except MalformedSchedule as error:
+        separator = ": " if file.suffix == ".json" else ":"
+        raise BadInput(f"--schedule: {name}{separator}{error}") from error

@@ -30,9 +30,15 @@ from hearsay.nemesis.links.switch.hosts import why_no_hosts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import read_options, refuse_message_limit, settings_in
+from hearsay.runs.resolve import (
+    place_in,
+    read_options,
+    refuse_message_limit,
+    settings_in,
+    stock_name,
+    workloads_of,
+)
 from hearsay.runs.system_table import SYSTEMS
-from hearsay.runs.user_workloads import place_in, stock_name, workloads_of
 from hearsay.system_under_test.definition import (
     NETWORKS,
     nodes_by_role,
@@ -40,7 +46,7 @@ from hearsay.system_under_test.definition import (
     require_complete,
     with_settings,
 )
-from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
 

@@ -16,8 +16,7 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_call, describe_outcome
 from hearsay.histories.op import Op
-from hearsay.report.cycle_drawing import names_in_cycle
-from hearsay.report.cycle_steps import boxes_of
+from hearsay.report.cycles import boxes_of, names_in_cycle
 from hearsay.report.wording import abridger, elements_at_issue, visible
 
 TITLE_WIDTH: Final = 80

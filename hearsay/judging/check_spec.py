@@ -12,10 +12,10 @@ import msgspec
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load, names_code
 from hearsay.base.spelling import not_one_of
+from hearsay.checker.answers import FinalAnswersChecker
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
 from hearsay.checker.figures import FigureLimit
-from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -34,11 +34,11 @@ from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.absent import NilIsAbsent
+from hearsay.histories.formats.codecs.any import NilIsAbsent
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
 from hearsay.histories.values import freeze
-from hearsay.workloads.errors import BadOption
+from hearsay.workloads.options import BadOption
 from hearsay.workloads.peers import PeerTest, meant_by
 
 if TYPE_CHECKING:
@@ -325,7 +325,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
-        from hearsay.runs.user_workloads import load_workload  # noqa: PLC0415  Slower still.
+        from hearsay.runs.resolve import load_workload  # noqa: PLC0415  Slower still.
 
         chosen = load_workload(name)
         peer = PeerTest(chosen.name)

@@ -1,28 +1,32 @@
-"""Read the partial traces of a run or of a directory, as evidence for the invariants of a log."""
+"""Check the invariants of a log by partial traces and polls, and read those traces."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
 from hearsay.base.names import SECOND
-from hearsay.checker.base import Deadline
+from hearsay.checker.base import Budget, Deadline
+from hearsay.checker.raft.invariants import Source, check_invariants
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial import record_steps
-from hearsay.checker.verdict import Observations
+from hearsay.checker.raft.polls import record_polls
+from hearsay.checker.verdict import Observations, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, Opened, without_calls
 from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, event_of
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
+from hearsay.histories.journal import read_polls
 from hearsay.histories.quantities import by_number, join_names
+from hearsay.judging.judge import run_guarded
 from hearsay.runs.record import RunRecord
-from hearsay.runs.seal import broken_seals
-from hearsay.runs.store import RunDirectory
+from hearsay.runs.store import RunDirectory, broken_seals
 
 UNDECIDED: Final = "the nodes say too little to check any invariant"
 
@@ -145,3 +149,21 @@ def _unused(traces: Mapping[str, PartialTrace]) -> Iterator[str]:
 def _silent(nodes: Sequence[str], traces: Mapping[str, PartialTrace]) -> Iterator[str]:
     if silent := [node for node in nodes if node not in traces or not traces[node].steps]:
         yield f"{join_names(silent)} wrote no trace"
+
+
+# --------------------------------------------------------------------------------------
+# Check the invariants of a replicated log by the evidence that any system's run has stored.
+
+
+def judge_invariants(
+    run: RunDirectory, events: Sequence[Event], traces: NodeTraces, budget: Budget
+) -> dict[str, Verdict]:
+    """Return the verdict on the invariants by its name; nothing if none could be checked.
+
+    ``events`` is the journal of ``run``.  Raises ``HistoryError`` if the evidence is malformed.
+    """
+    sources: list[Source] = [partial(traces.record, deadline=budget.deadline)]
+    if run.polls.exists():
+        sources.append(partial(record_polls, list(read_polls(run.polls)), events))
+    verdict = run_guarded(partial(check_invariants, sources))
+    return {} if verdict is None else {"raft": verdict}

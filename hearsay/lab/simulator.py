@@ -13,8 +13,7 @@ from hearsay.campaign.jobs import Shrink, WorkerSettings
 from hearsay.campaign.simulator import Simulator, SmallRun
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
-from hearsay.checker.signatures import signatures
-from hearsay.checker.verdict import Verdict
+from hearsay.checker.verdict import Verdict, signatures
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.exploration.explorers import explorer_of, plan_of
 from hearsay.lab.exploration.swarm import draw_plan
@@ -24,8 +23,8 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     store_regression,
 )
-from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.lab.simulated.store import run_and_judge_simulated
 from hearsay.library.judged_run import JudgedRun
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

@@ -23,7 +23,7 @@ from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
-from hearsay.checker.models.text import Text
+from hearsay.checker.models.sequences import Text
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import (
     Cause,
@@ -46,7 +46,7 @@ from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.histories.op import Op
-from hearsay.histories.time_units import UNITS
+from hearsay.histories.quantities import UNITS
 from hearsay.histories.user_calls import restore_calls
 from hearsay.histories.values import respelling
 from hearsay.judging.check_spec import (
@@ -62,8 +62,7 @@ from hearsay.judging.judge import checks_of_journal, judge_all
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.runs.limits import check_number, read_duration
-from hearsay.runs.pipes import is_pipe, name_of_file, rereadable
-from hearsay.runs.target import history_file
+from hearsay.runs.target import history_file, is_pipe, name_of_file, rereadable
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
@@ -500,7 +499,7 @@ def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path
         BadInput: The folder cannot be written.
     """
     from hearsay.checker.transactions.anomalies import dependency_of
-    from hearsay.report.cycle_drawing import picture
+    from hearsay.report.cycles import picture
 
     (checker,) = (each for each in spec.checkers if isinstance(each, TransactionChecker))
     judgement = checker.judgement(history, budget)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.errors import ExitCode, worst
 from hearsay.checker.base import Budget
 from hearsay.checker.figures import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
@@ -17,8 +17,8 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
 from hearsay.library.judgement import Judgement
-from hearsay.report.from_run import Stored, store_verdict
 from hearsay.report.text import reason_lines
+from hearsay.report.writing import Stored, store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore

@@ -9,12 +9,10 @@ from os import PathLike
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import ReportError
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import ExitCode, ReportError
 from hearsay.base.files import replace_file, writing
 from hearsay.checker.figures import Figure
-from hearsay.checker.signatures import signatures
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine, signatures
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -148,7 +146,7 @@ class Judgement:
         yield from self.report_lines()
 
     def _page(self) -> str:
-        from hearsay.report.from_history import render_history
+        from hearsay.report.writing import render_history
 
         return render_history(
             self.history,

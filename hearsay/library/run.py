@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec import structs
 
-from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.errors import ExitCode, worst
 from hearsay.base.kernel_cache import use_kernel_cache
 from hearsay.base.loading import name_of, naming
 from hearsay.base.mistakes import UserCodeFailed
@@ -33,8 +33,7 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.live.compiling import compiling, samples_for
 from hearsay.live.executor import Watcher
-from hearsay.live.on_hosts import run_isolated
-from hearsay.live.run import run_live
+from hearsay.live.run import run_isolated, run_live
 from hearsay.live.run_loop import run_in_loop
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.limits import check_number
@@ -44,8 +43,7 @@ from hearsay.runs.resolve import read_options
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
-from hearsay.workloads.errors import BadOption
-from hearsay.workloads.options import Setting, options_of
+from hearsay.workloads.options import BadOption, Setting, options_of
 
 Answer = TypeVar("Answer")
 

@@ -16,9 +16,8 @@ from typing import Final, Self
 
 from msgspec import structs
 
-from hearsay.base import mounts
-from hearsay.base.errors import EnvironmentFailure, HearsayError
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base import files
+from hearsay.base.errors import EnvironmentFailure, ExitCode, HearsayError
 from hearsay.base.files import replace_file, writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import monotonic_seconds
@@ -30,16 +29,23 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fitting import check_fits
 from hearsay.nemesis.kinds import words_for
+from hearsay.nemesis.schedule import check_fits
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.workers import Pool, WorkerEnded
 from hearsay.shrinking.candidate import Candidate, Symptom
-from hearsay.shrinking.failure import stored_verdicts, symptom_of, wanted_anomalies
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
-from hearsay.shrinking.search import MEASUREMENTS, LiveSearch, LiveTrial, TrialCounts
+from hearsay.shrinking.search import (
+    MEASUREMENTS,
+    LiveSearch,
+    LiveTrial,
+    TrialCounts,
+    stored_verdicts,
+    symptom_of,
+    wanted_anomalies,
+)
 from hearsay.system_under_test.system import System, overrides
 
 SECONDS: Final = 1500.0
@@ -300,7 +306,7 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
     else:
         outcome = replace(_outcome_of(made, anomaly), seconds=monotonic_seconds() - began)
     if outcome.run is None:
-        mounts.remove(store.root)
+        files.remove(store.root)
     return outcome
 
 
@@ -352,7 +358,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
     # A folder is locked before anything is put into it.
     for left in {path.parent for path in store.root.glob(f"{_SCRATCH}*/*")}:
         with suppress(OSError), _lock(left):
-            mounts.remove(left)
+            files.remove(left)
     with writing(store.root):
         store.make_folder(store.root)
         scratch = Path(tempfile.mkdtemp(prefix=_SCRATCH, dir=store.root)).resolve()
@@ -361,7 +367,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
         with _lock(scratch):
             yield scratch
     finally:
-        mounts.remove(scratch)
+        files.remove(scratch)
 
 
 @contextmanager

@@ -12,27 +12,26 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
-from hearsay.base.background import all_of, in_background
 from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
+from hearsay.base.tasks import all_of, in_background
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.histories.op import ProcessId
 from hearsay.live.events import EventWatch
 from hearsay.nemesis.clocks.clocks import Clocks
+from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.disks.disks import Disks
-from hearsay.nemesis.effects import CLIENTS
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.links.links import Links
-from hearsay.nemesis.links.maelstrom.stations import Stations
-from hearsay.nemesis.links.network import Network, NodeViews, Proxies
+from hearsay.nemesis.links.links import Links, Network, NodeViews, Proxies
+from hearsay.nemesis.links.maelstrom.station import Stations
 from hearsay.nemesis.links.switch.hosts import Hosts
 from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
-from hearsay.system_under_test.maelstrom.network import MaelstromNetwork
+from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.node import OUTPUT
 from hearsay.system_under_test.nodes.logs import LogFollower, LogWatch
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from hearsay.checker.anomalies import visible_at
 from hearsay.checker.figures import Figure
-from hearsay.checker.moments import visible_at
 from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
 from hearsay.judging.messages import NO_MESSAGES, Messages
-from hearsay.report.node_logs import Excerpt
+from hearsay.report.log import Excerpt
 
 
 @dataclass(frozen=True, slots=True)

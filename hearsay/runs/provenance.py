@@ -13,7 +13,7 @@ from hearsay.base.loading import names_code
 from hearsay.base.wall_clock import utc_now
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
-from hearsay.runs.user_workloads import absolute
+from hearsay.runs.resolve import absolute
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
 _ROOT: Final = Path(__file__).parents[2]

@@ -1,14 +1,79 @@
-"""Distinguish history files from runs: commands take either as their target."""
+"""Find the target of a command: a run, a history file, or a pipe."""
 
 from __future__ import annotations
 
+import shutil
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
-from typing import Final
+from tempfile import NamedTemporaryFile
+from typing import IO, Final
 
 from hearsay.base.errors import BadInput
+from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
 from hearsay.histories.formats.source import file_of
 from hearsay.histories.formats.traces import traces_in
-from hearsay.runs.pipes import STANDARD_INPUT, is_pipe
+
+# Read a history from standard input or another pipe.
+#
+# The readers go through a file more than once, so a pipe is first copied to a temporary file.
+
+STANDARD_INPUT: Final = Path("/dev/stdin")
+
+
+def is_pipe(path: Path) -> bool:
+    """Return whether ``path`` can be read only once."""
+    return path == STANDARD_INPUT or path.is_fifo()
+
+
+def name_of_file(path: Path) -> str:
+    """Return the name by which messages call ``path``."""
+    return "standard input" if path == STANDARD_INPUT else str(path)
+
+
+@contextmanager
+def rereadable(path: Path) -> Iterator[Path]:
+    """Yield ``path``, or a copy of it if it is a pipe.  Errors in the context name the original.
+
+    Raises:
+        BadInput: The pipe is empty, or standard input is a terminal.
+        UnreadableHistory: The pipe cannot be opened.
+    """
+    if not is_pipe(path):
+        yield path
+        return
+    name = name_of_file(path)
+    with NamedTemporaryFile(prefix="hearsay-") as copy:
+        with nullcontext(_standard_input()) if path == STANDARD_INPUT else _open(path) as pipe:
+            shutil.copyfileobj(pipe, copy)
+        if not copy.tell():
+            raise BadInput(f"{name} is empty; the command before the pipe wrote no history")
+        copy.flush()
+        try:
+            yield Path(copy.name)
+        except (BadInput, HistoryError) as error:
+            error.args = (str(error).replace(copy.name, name),)
+            if isinstance(error, MalformedHistory | UnreadableHistory):
+                error.file = name
+            raise
+
+
+def _standard_input() -> IO[bytes]:
+    if not sys.stdin or sys.stdin.isatty():
+        state = "a terminal" if sys.stdin else "closed"
+        raise BadInput(f"standard input is {state}; pipe a history into it, or name a file")
+    return sys.stdin.buffer
+
+
+def _open(path: Path) -> IO[bytes]:
+    try:
+        return path.open("rb")
+    except OSError as error:
+        raise UnreadableHistory(str(path), error.strerror or str(error)) from error
+
+
+# --------------------------------------------------------------------------------------
 
 STANDARD_INPUTS: Final = ("-", str(STANDARD_INPUT))
 

@@ -9,12 +9,10 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.files import read_json, replace_file
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.figures import NO_FIGURES, Figure
-from hearsay.checker.signatures import by_signature, signatures
 from hearsay.checker.verdict import (
     Anomaly,
     Cause,
@@ -24,7 +22,9 @@ from hearsay.checker.verdict import (
     Observations,
     Valid,
     Verdict,
+    by_signature,
     combine,
+    signatures,
 )
 
 SCHEMA_VERSION: Final = 1

@@ -8,7 +8,7 @@ from typing import Final
 from jinja2 import Environment
 
 from hearsay.histories.quantities import describe_duration
-from hearsay.report import templating
+from hearsay.report import page
 from hearsay.runs.index import WORDS
 
 STYLE: Final = "hearsay.css"
@@ -21,12 +21,12 @@ def render(template: str, **values: object) -> str:
 
 def static(name: str) -> str:
     """Return a file of the folder ``static``."""
-    return templating.static("hearsay.web", name)
+    return page.static("hearsay.web", name)
 
 
 @cache
 def _environment() -> Environment:
-    made = templating.environment("hearsay.web", seconds=_seconds, happened=_happened)
+    made = page.environment("hearsay.web", seconds=_seconds, happened=_happened)
     made.globals["style"] = static(STYLE)
     return made
 

@@ -1,4 +1,4 @@
-"""The events of a journal, one per line, in the order in which the run saw them."""
+"""The events of a journal, one per line, and what else the harness observes of the nodes."""
 
 from __future__ import annotations
 
@@ -202,3 +202,36 @@ def without_calls(events: Iterable[Event]) -> list[Event]:
 
 
 _OF_CALLS: Final = frozenset({Invoked, Completed})
+
+
+# --------------------------------------------------------------------------------------
+# What the harness observes of the nodes during a live run; it is shown, but never judged.
+#
+# A run's ``observations.jsonl`` has one ``Observation`` on each line, in order of time.  Each says
+# that something has changed since the last look, some milliseconds before.
+
+
+class _Observation(Struct, frozen=True, array_like=True):
+    time: Nanos
+    node: str
+
+
+class Up(_Observation, frozen=True, tag="up"):
+    """The node's process runs."""
+
+
+class Down(_Observation, frozen=True, tag="down"):
+    """The node's process has ended, for whatever reason."""
+
+
+class Leading(_Observation, frozen=True, tag="leader"):
+    """``Replicated.leader`` names this node; "" if it names none."""
+
+
+class LogSize(_Observation, frozen=True, tag="log"):
+    """The node's ``server.log`` has ``size`` bytes.  This dates the lines that it has gained."""
+
+    size: int
+
+
+Observation: TypeAlias = Up | Down | Leading | LogSize

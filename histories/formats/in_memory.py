@@ -21,15 +21,22 @@ from msgspec.structs import replace
 
 from hearsay.histories.call import Call, Ok, Txn, answers_with, function_of
 from hearsay.histories.errors import MalformedHistory, NotAValue
-from hearsay.histories.formats.codec import Codec, Exchange, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import (
+    Codec,
+    Exchange,
+    HistoryEntry,
+    Members,
+    Unreadable,
+    Vocabulary,
+    freeze_data,
+)
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
-from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
 from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.read import Reading
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
-from hearsay.histories.time_units import guess_unit
+from hearsay.histories.quantities import guess_unit
 from hearsay.histories.values import freeze, freeze_call
 
 _TYPES: Final = {

@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
+import ctypes
+import errno
+import os
+import signal
+import struct
+import time
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack, suppress
 from typing import Final
 
-from hearsay.base.names import NodeId
+from hearsay.base.names import MS, PPM, SECOND, NodeId
 from hearsay.base.wall_clock import loop_deadline, monotonic_ns, pause
-from hearsay.nemesis.clocks.deadlines import Deadlines
-from hearsay.nemesis.clocks.deviation import ActiveCondition, Deviation
-from hearsay.nemesis.clocks.leased_time import LeasedTime
-from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.clocks.leased_time import (
+    TIMESPEC,
+    WALL_CLOCKS,
+    ActiveCondition,
+    ClockReading,
+    Deviation,
+    LeasedTime,
+)
+from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Evidence
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockFault
-from hearsay.nemesis.machine import Bumped, ClockCondition, Drifting
-from hearsay.nemesis.supervisor.handler import Handler
+from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Hold, Trap
 from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
 READING_MAX_S: Final = 1.0
 """The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""
@@ -94,3 +107,164 @@ class NodeClock:
 async def _until(time: int) -> None:
     while (wait_ns := time - monotonic_ns()) > 0:
         await pause(wait_ns / 1e9)
+
+
+# --------------------------------------------------------------------------------------
+# Make a node's timed waits end by the node's clocks, and not by the kernel's.
+#
+# The C library hands the kernel absolute deadlines, for condition variables, semaphores and sleeps.
+# On a clock that is an hour ahead, a wait of a second would take an hour; on one that is behind, it
+# would end at once. A supervisor cannot change a call's arguments, and the deadline in memory is
+# the program's own variable. So the supervisor does the waiting: it holds the call until the node's
+# clock reaches the deadline, a signal arrives, or the futex word changes.
+#
+# A held call misses ``FUTEX_WAKE``, but so does a thread that is preempted just before it waits.
+# That is why every waker first changes the word.
+
+LOOK_MIN_NS: Final = 1 * MS
+LOOK_MAX_NS: Final = 16 * MS
+"""Between these bounds, a thread wakes late by at most a quarter of the time that it has waited."""
+SIGNAL_MAX_NS: Final = 100 * MS
+"""How long a signal may have to wait for a held thread; looking for signals is dear."""
+
+_ABSOLUTE: Final = 1
+_COMMAND, _WAIT_BITSET, _ON_WALL_CLOCK = 0x7F, 9, 0x100
+_WAITS_WITH_PRIORITY: Final = (11, 13)
+"""``FUTEX_WAIT_REQUEUE_PI`` and ``FUTEX_LOCK_PI2``, in which the kernel itself takes a lock."""
+_STOPS: Final = 1 << signal.SIGSTOP - 1
+
+
+class Deadlines:
+    """The supervisor's handler for the calls that wait until a clock shows a certain time."""
+
+    traps: Final = (
+        Trap("futex").when(1, 8).when(3),  # The commands from 8 on, if they have a time-out.
+        Trap("clock_nanosleep"),
+        *(Trap(name).when(1, _ABSOLUTE) for name in ("timerfd_settime", "timer_settime")),
+        Trap("futex_waitv").when(3),
+        *(Trap(name).when(4) for name in ("mq_timedsend", "mq_timedreceive")),
+    )
+
+    def __init__(self, clocks: LeasedTime, *, may_slow_down: bool) -> None:
+        """Follow ``clocks``; ``may_slow_down`` says whether a fault of the run will slow them."""
+        self._clocks = clocks
+        self._may_slow_down = may_slow_down
+
+    def handle(self, call: SystemCall) -> Decision:
+        first, second, third, fourth, *_ = call.arguments
+        with suppress(OSError, struct.error, ValueError):  # The kernel finds the mistake, too.
+            match call.name:
+                case "futex" if second & _COMMAND == _WAIT_BITSET:
+                    clock = time.CLOCK_REALTIME if second & _ON_WALL_CLOCK else time.CLOCK_MONOTONIC
+                    return self._wait(call, clock, _time_at(call, fourth))
+                case "futex" if second & _COMMAND not in _WAITS_WITH_PRIORITY:
+                    return None
+                case "clock_nanosleep" if second & _ABSOLUTE:
+                    return self._wait(call, first, _time_at(call, third))
+                case "clock_nanosleep":
+                    return self._sleep(call, first, _time_at(call, third))
+                case "timerfd_settime":
+                    with suppress(PermissionError):
+                        return self._set_timer(call)
+                case _:
+                    pass
+            if not all(map(self._is_right, (time.CLOCK_REALTIME, time.CLOCK_MONOTONIC))):
+                call.side_effect = (
+                    f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
+                    " make that call follow a wrong clock"
+                )
+        return None
+
+    def _is_right(self, clock: int) -> bool:
+        now = self._clocks.read(clock)
+        return now is None or (now.shown == now.true and not now.ppm)
+
+    def _is_never_early(self, now: ClockReading, left_ns: int) -> bool:
+        """Return whether the node's clock will have gained ``left_ns`` when the kernel's has."""
+        return now.ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
+
+    def _sleep(self, call: SystemCall, clock: int, duration: int) -> Decision:
+        now = self._clocks.read(clock) and self._clocks.read(time.CLOCK_MONOTONIC)
+        if now is None or self._is_never_early(now, duration):
+            return None
+        return _Wait(call, self._clocks, time.CLOCK_MONOTONIC, now.shown + duration).look()
+
+    def _wait(self, call: SystemCall, clock: int, deadline: int) -> Decision:
+        if (now := self._clocks.read(clock)) is None:
+            return None
+        left = deadline - now.shown
+        is_safe = left <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left)
+        if is_safe and self._is_right(clock):
+            return None
+        return _Wait(call, self._clocks, clock, deadline).look()
+
+    def _set_timer(self, call: SystemCall) -> Answer | None:
+        """Set a timerfd in the caller's place, to the true time of its deadline."""
+        descriptor, flags, new, old, *_ = call.arguments
+        timer = call.describe(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
+        clock, deadline = int(timer.partition("\n")[0]), _time_at(call, new + TIMESPEC.size)
+        if not deadline or self._is_right(clock) or (now := self._clocks.read(clock)) is None:
+            return None
+        true = max(1, now.true + (deadline - now.shown) * PPM // (PPM + now.ppm))
+        setting = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true, SECOND))
+        before = ctypes.create_string_buffer(len(setting))
+        with ExitStack() as closing:
+            closing.callback(os.close, process := pidfd_open(call.process()))
+            closing.callback(os.close, file := pidfd_getfd(process, descriptor))
+            call_libc("timerfd_settime", file, flags, setting, ctypes.addressof(before))
+        if old:
+            call.write(old, before.raw)
+        return Answer()
+
+
+class _Wait:
+    """A ``futex`` or ``clock_nanosleep`` that ends when the node's ``clock`` shows ``deadline``."""
+
+    def __init__(self, call: SystemCall, clocks: LeasedTime, clock: int, deadline: int) -> None:
+        self._call = call
+        self._clocks = clocks
+        self._clock = clock
+        self._deadline = deadline
+        self._began = self._without_signal = monotonic_ns()
+
+    def look(self) -> Decision:
+        call, true = self._call, monotonic_ns()
+        is_futex = call.name == "futex"
+        if is_futex and self._has_changed():
+            return Answer(errno.EAGAIN)
+        now = self._clocks.read(self._clock)
+        assert now is not None
+        if (left := self._deadline - now.shown) <= 0:
+            return Answer(errno.ETIMEDOUT if is_futex else 0)
+        if true - self._without_signal >= SIGNAL_MAX_NS:
+            self._without_signal = true
+            if _has_signal(call):
+                if not is_futex and not call.arguments[1] & _ABSOLUTE and call.arguments[3]:
+                    call.write(call.arguments[3], TIMESPEC.pack(*divmod(left, SECOND)))
+                return Answer(errno.EINTR)
+        step = min(max(LOOK_MIN_NS, (true - self._began) // 4), LOOK_MAX_NS)
+        step = step if is_futex else SIGNAL_MAX_NS
+        # Whole multiples of the step let the supervisor look at many waits in one go.
+        return Hold(min(left * PPM // (PPM + now.ppm), step - true % step) / 1e9, self.look)
+
+    def _has_changed(self) -> bool:
+        address, _, expected, *_ = self._call.arguments
+        try:
+            return self._call.read(address, 4) != struct.pack("=I", expected & 0xFFFF_FFFF)
+        except OSError:  # Its memory was freed once the waker was done with it.
+            return True
+
+
+def _time_at(call: SystemCall, address: int) -> int:
+    """Return a ``struct timespec`` of the caller, in nanoseconds."""
+    seconds, nanoseconds = TIMESPEC.unpack(call.read(address, TIMESPEC.size))
+    if seconds < 0 or not 0 <= nanoseconds < SECOND:
+        raise ValueError(seconds, nanoseconds)
+    return int(seconds * SECOND + nanoseconds)
+
+
+def _has_signal(call: SystemCall) -> bool:
+    """Return whether a signal waits for the caller; a stop does not interrupt a wait."""
+    fields = dict(line.split(":", 1) for line in call.describe("status").splitlines())
+    own, shared, blocked = (int(fields[name], 16) for name in ("SigPnd", "ShdPnd", "SigBlk"))
+    return bool((own | shared) & ~blocked & ~_STOPS)

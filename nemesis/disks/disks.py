@@ -15,15 +15,22 @@ from typing import Final, assert_never
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.nemesis.conditions import (
+    Corruption,
+    DiskCondition,
+    Evidence,
+    FailingSync,
+    Moment,
+    Tearing,
+    together,
+)
 from hearsay.nemesis.disks.crash_points import CrashPoints
+from hearsay.nemesis.disks.damage import NamedFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.disks.named_files import NamedFiles
 from hearsay.nemesis.disks.power.supply import PowerSupply, fail_together
-from hearsay.nemesis.effects import Corruption, Evidence, Moment, Tearing, together
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import DiskConditionFault, LosePower, TearLog
 from hearsay.nemesis.faults.process import CrashAt
-from hearsay.nemesis.machine import DiskCondition, FailingSync
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.logs import LogFollower, LoggedLine, LogWatch

@@ -10,7 +10,7 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.effects import Evidence, Link, together
+from hearsay.nemesis.conditions import Evidence, Link, together
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import Resolved, Role, Target, resolve

@@ -13,9 +13,9 @@ from functools import cache
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
-from hearsay.base.mounts import mounts_of, translated
-from hearsay.system_under_test.processes.call_numbers import native
-from hearsay.system_under_test.processes.owner import read_as_owner
+from hearsay.base.files import mounts_of, translated
+from hearsay.system_under_test.processes.hand_over import native
+from hearsay.system_under_test.processes.linux import read_as_owner
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
 """``sync_file_range`` is not among them: it promises nothing."""

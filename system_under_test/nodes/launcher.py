@@ -27,9 +27,8 @@ from typing import Final, NoReturn
 
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.hand_over import sign_off, submit
-from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
+from hearsay.system_under_test.processes.linux import as_user, call_libc, pidfd_open
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say, say_ready
-from hearsay.system_under_test.processes.owner import as_user
 from hearsay.system_under_test.processes.ports import takes_datagrams
 
 POLL_INTERVAL_MS: Final = 20

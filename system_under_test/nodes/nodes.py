@@ -25,11 +25,11 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
-from hearsay.base.background import all_of
 from hearsay.base.errors import BadInput
 from hearsay.base.files import writing
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
+from hearsay.base.tasks import all_of
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formats.traces import RESTART
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on
@@ -39,7 +39,7 @@ from hearsay.system_under_test.nodes.holds import Holds
 from hearsay.system_under_test.nodes.polling import Polling
 from hearsay.system_under_test.processes.child import ChildProcess, Death
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
-from hearsay.system_under_test.processes.owner import seeing_files_as
+from hearsay.system_under_test.processes.linux import seeing_files_as
 from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES, takes_datagrams
 from hearsay.system_under_test.system import Command, overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.background import in_background
+from hearsay.base.tasks import in_background
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed

@@ -18,8 +18,7 @@ from stat import S_IWUSR
 from typing import Final
 
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
-from hearsay.system_under_test.processes.linux import tgkill
-from hearsay.system_under_test.processes.owner import read_as_owner
+from hearsay.system_under_test.processes.linux import read_as_owner, tgkill
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002

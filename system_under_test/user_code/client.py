@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from copy import copy
 from functools import partial
 from inspect import getattr_static
 from typing import Any, Final, Protocol, TypeAlias
 
-from hearsay.base.background import in_background
+from msgspec import Struct
+from msgspec.structs import replace
+
 from hearsay.base.mistakes import Raised, defined_at
+from hearsay.base.tasks import in_background
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.call import (
     Call,
@@ -20,13 +24,15 @@ from hearsay.histories.call import (
     Ok,
     Outcome,
     StockCall,
+    Transfer,
+    Txn,
     answers_with,
+    fields_of,
 )
-from hearsay.histories.values import freeze_outcome, respelling
+from hearsay.histories.values import freeze_outcome, respelling, set_fields
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
-from hearsay.system_under_test.user_code.keys import with_prefix
 from hearsay.system_under_test.user_code.oddities import PLAIN, Oddity, SentOddities, oddities_in
 from hearsay.system_under_test.user_code.threads import Job, UserThread
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape, meant_by
@@ -329,3 +335,23 @@ def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities)
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
     if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
         raise TypeError(f"{outcome!r:.200} is not a valid answer to {call}")
+
+
+# --------------------------------------------------------------------------------------
+# Give the keys of a run a prefix, so that two runs on one database do not interfere.
+
+
+def with_prefix(call: Call, prefix: str) -> Call:
+    """Return ``call`` with ``prefix`` before every key in it that is a text."""
+    match call:
+        case Txn(key=key, micro=micro):
+            steps = tuple(replace(step, key=prefix + step.key) for step in micro)
+            return Txn(prefix + key, steps)
+        case Transfer(key=key, source=source, target=target, amount=amount):
+            return Transfer(prefix + key, prefix + source, prefix + target, amount)
+        case Struct():
+            return replace(call, key=prefix + call.key)
+        case _ if isinstance(fields_of(call).get("key"), str):
+            return set_fields(copy(call), {"key": prefix + call.key})
+        case _:
+            return call

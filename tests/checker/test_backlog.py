@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.backlog import check_backlog
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.trace import Appended, Committed, NodeEvent, RoleChanged, TermAdopted
+from hearsay.lab.simulated.checks import check_backlog
 
 LEADS = RoleChanged(at=0, role="leader", term=1)
 

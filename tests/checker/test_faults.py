@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from hearsay.base.names import Nanos
-from hearsay.checker.faults import check_faults
+from hearsay.checker.vacuity import check_faults
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
 

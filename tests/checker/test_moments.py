@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.checker.moments import in_time
+from hearsay.checker.anomalies import in_time
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation import parse_history
 

@@ -11,11 +11,10 @@ from collections.abc import Iterable, Iterator
 import pytest
 
 from hearsay.checker.base import Budget, Checker, has_values
-from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
+from hearsay.checker.verdict import Cause, ForeignCall, Inconclusive, Valid, Verdict
 from hearsay.histories.call import (
     Append,
     Call,

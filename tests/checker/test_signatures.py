@@ -11,8 +11,7 @@ from hearsay.base.names import Nanos
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.signatures import signatures
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude, signatures
 from hearsay.histories.cluster.event import LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history

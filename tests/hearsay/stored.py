@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import Simulated
+from hearsay.lab.simulated.store import write_run
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 

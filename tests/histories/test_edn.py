@@ -12,10 +12,9 @@ from hypothesis import strategies as st
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats import source
+from hearsay.histories.formats.codec import Data
 from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.documents import Documents
-from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.source import Place, TextFile
+from hearsay.histories.formats.source import Documents, Place, TextFile
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
 from hearsay.histories.formats.syntax.edn_kernel import in_json
 
@@ -177,7 +176,7 @@ def test_a_file_is_read_piece_by_piece_with_the_same_places(
 def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.histories.formats.documents.VALUE_MAX", 1000)
+    monkeypatch.setattr("hearsay.histories.formats.source.VALUE_MAX", 1000)
     monkeypatch.setattr(source, "PIECE", 100)
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)

@@ -21,7 +21,8 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.cluster.event import Invoked
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
-from hearsay.histories.formats import documents, read, source
+from hearsay.histories.formats import read, source
+from hearsay.histories.formats import source as documents
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS

@@ -36,7 +36,7 @@ from hearsay.histories.notation import describe_call
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.user_calls import restore_calls
 from hearsay.histories.values import freeze, freeze_call, identity, same, value_of
-from hearsay.system_under_test.user_code.keys import with_prefix
+from hearsay.system_under_test.user_code.client import with_prefix
 
 SHOWN = UserCalls(is_for_display=True)
 

@@ -11,13 +11,12 @@ from hypothesis import strategies as st
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.network import Bridge, Isolate, MajoritiesRing, OneWay
+from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.fitting import check_fits, misfit
 from hearsay.nemesis.inject import inject
 from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.schedule import Timed, check_fits, misfit
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import FakeSystem, node_names
 from tests.fault_strategies import arrange, faults

@@ -6,10 +6,9 @@ import pytest
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
-from hearsay.nemesis.effects import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
-from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     Bridge,
     DropReplies,
@@ -28,6 +27,7 @@ from hearsay.nemesis.faults.network import (
     Sieve,
     SlowLinks,
 )
+from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.links.conditions import (

@@ -8,8 +8,8 @@ import pytest
 
 from hearsay.nemesis.errors import NobodyToHit
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import Injected, inject, undo
 from hearsay.nemesis.parts import Parts

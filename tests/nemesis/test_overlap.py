@@ -21,7 +21,7 @@ from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.faults.clock import DriftClock
 from hearsay.nemesis.faults.disk import FailSync, FillDisk, LosePower, SlowDisk
-from hearsay.nemesis.faults.membership import RemoveNode
+from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.network import FlappingPrimary

@@ -16,10 +16,9 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.fitting import check_fits
-from hearsay.nemesis.outage import Outage
+from hearsay.nemesis.inject import Outage
 from hearsay.nemesis.plan import plan
-from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.schedule import Timed, check_fits
 from hearsay.nemesis.target import Named, There
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Occurrence, Restarts, Succession
 

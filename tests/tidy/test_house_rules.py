@@ -38,7 +38,7 @@ BANNED_CALLS = {
 }
 # The allowed exceptions: file and call, with the reason.
 EXEMPT = {
-    ("checker/models/states.py", "hash"): "it defines __hash__, and no order depends on it",
+    ("checker/models/guarded.py", "hash"): "it defines __hash__, and no order depends on it",
     ("histories/values.py", "hash"): "it defines __hash__, and no order depends on it",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.monotonic_ns"): "it is the clock",
     ("system_under_test/processes/linux.py", "time.monotonic_ns"): "it is the true clock",
@@ -54,7 +54,7 @@ EXEMPT = {
         "time.sleep",
     ): "it has only what a user's file has",
     (
-        "system_under_test/user_code/channel.py",
+        "system_under_test/user_code/client_processes.py",
         "pickle.loads",
     ): "it comes from a fork of this process",
     (

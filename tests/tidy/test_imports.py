@@ -27,9 +27,7 @@ GRPC = {"grpc", "google.protobuf"}
 # What a node of the built-in cluster shares with the harness: the format of its trace.
 OF_A_NODE = {BASE, f"{HISTORIES}.cluster.trace"}
 # What faults impose on links, disks and clocks, as data.
-CONDITIONS = {
-    f"{NEMESIS}.{name}" for name in ("effects", "machine", "links.conditions", "links.evidence")
-}
+CONDITIONS = {f"{NEMESIS}.{name}" for name in ("conditions", "links.conditions")}
 
 # The longest prefix applies. All may import themselves, msgspec and the pure standard library.
 MAY_IMPORT: dict[str, set[str]] = {
@@ -81,14 +79,14 @@ PURE_STANDARD_LIBRARY = {
 PURE = (
     *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, RAFT),
     *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.driver.fault_times"),
-    *(f"{BASE}.{name}" for name in ("seeds", "names", "errors", "exit_codes", "spelling")),
+    *(f"{BASE}.{name}" for name in ("seeds", "names", "errors", "spelling")),
     *(f"{BASE}.{name}" for name in ("durations", "globs", "old_names")),
 )
 IMPURE = (
     *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages", RUNTIME),
     *(f"{NEMESIS}.{name}" for name in ("disks", "clocks", "supervisor", "operator", "supported")),
-    *(f"{NEMESIS}.links.{name}" for name in ("links", "network", "layer", "proxy", "maelstrom")),
-    *(f"{NEMESIS}.links.switch.{name}" for name in ("control", "hosts")),
+    *(f"{NEMESIS}.links.{name}" for name in ("links", "layer", "proxy", "maelstrom")),
+    f"{NEMESIS}.links.switch.hosts",
 )
 # Pure code may blame a user's code for a mistake, and have its kernels compiled.
 HARMLESS = (f"{BASE}.mistakes", f"{BASE}.compiler")
@@ -115,6 +113,10 @@ def _is_pure(name: str) -> bool:
     return any(_under(name, p) for p in PURE) and not any(_under(name, p) for p in IMPURE)
 
 
+def _is_one_system(name: str) -> bool:
+    return _under(name, RAFT) or _under(name, DATABASES)
+
+
 def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
     rule = max((p for p in MAY_IMPORT if _under(module, p)), key=len)
     allowed = MAY_IMPORT[rule] | {rule, "msgspec"} | PURE_STANDARD_LIBRARY
@@ -129,9 +131,9 @@ def _violations(module: str, found: Iterable[ast.AST]) -> Iterator[str]:
         elif _is_pure(module) and _under(target, BASE) and not _is_pure(target):
             if not any(_under(target, name) for name in HARMLESS):
                 yield f"{line}: {target} is impure, {module} must be pure"
-        elif any(_under(target, name) for name in (RAFT, DATABASES)) and rule in (SYSTEM, NEMESIS):
-            yield f"{line}: {rule} may not import {target}"
-        elif not any(_under(target, a) for a in allowed):
+        elif not any(_under(target, a) for a in allowed) or (
+            rule in (SYSTEM, NEMESIS) and _is_one_system(target)
+        ):
             yield f"{line}: {rule} may not import {target}"
 
 

@@ -15,10 +15,9 @@ from hearsay.lab.cluster.requests import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
-from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.keyed import KeyDistribution, pick
-from hearsay.workloads.options import Option, Setting
+from hearsay.workloads.options import BadOption, Option, Setting, UnknownWorkload
 from tests.workloads.generators.simulation import SimulatedCall, simulate
 
 

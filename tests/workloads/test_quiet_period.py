@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.stable_latency import stable_latencies
+from hearsay.checker.by_workload.sets import stable_latencies
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.effects import OpenClient
 from hearsay.driver.planning import driver_of, plan_faults

@@ -14,6 +14,7 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Draws,
     EachWorker,
     Generator,
     Invoke,
@@ -22,10 +23,10 @@ from hearsay.workloads.generators.base import (
     Phases,
     Repeat,
     Step,
+    draw,
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
-from hearsay.workloads.generators.draws import Draws, draw
 
 LATEST: Final = 10
 """The number of most recently used keys that every worker reads, not just one at each node."""

@@ -17,7 +17,7 @@ from hearsay.checker.base import Budget, Inconsistent, Model
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.engines import find
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker.linearizability.explanation import phrases
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
     SOURCE,
@@ -49,7 +49,7 @@ def explain_by_states(
     if not isinstance(first, SearchCounterexample) or not first.dead_ends:
         return Anomaly(
             kind=KIND,
-            symptom=symptoms.impossible(found.op),
+            symptom=phrases.impossible(found.op),
             source=SOURCE,
             evidence=tuple(sorted(op.index for op in (*_overlapping(part, found.op), found.op))),
             explanation=f"no order of the operations{where} explains all their answers; the"
@@ -71,7 +71,7 @@ def explain_by_states(
     given = f", given {' and '.join(map(_briefly, rivals))}" if rivals else ""
     return Anomaly(
         kind=KIND,
-        symptom=symptoms.impossible(culprit),
+        symptom=phrases.impossible(culprit),
         source=SOURCE,
         evidence=tuple(sorted(evidence)),
         headline=f"Impossible answer{where}: {_briefly(culprit)}",

@@ -132,7 +132,7 @@ def check(
         raise typer.Exit(check_one(first, ""))
     if draw is not None:
         raise BadInput("--draw: the pictures of several files would mix; give one file at a time")
-    from hearsay.cli.inspecting.several import check_several
+    from hearsay.cli.inspecting.check import check_several
 
     raise typer.Exit(check_several([first, *others], check_one, as_json=json))
 

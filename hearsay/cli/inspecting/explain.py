@@ -13,12 +13,11 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.errors import BadInput, ReportError
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode, ReportError
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
-from hearsay.cli.planted_bug import style_verdict
+from hearsay.cli.conclusion import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
 from hearsay.cli.waiting import waiting
 from hearsay.histories.history import FaultWindow, History
@@ -33,9 +32,8 @@ from hearsay.report.text import (
     figure_lines,
     reason_lines,
 )
-from hearsay.runs.pipes import is_pipe
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.target import history_file
+from hearsay.runs.target import history_file, is_pipe
 from hearsay.runs.verdict_file import of_verdict, read_figures, read_verdicts, sentence, word
 
 

@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.files import writing
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
@@ -17,14 +16,13 @@ from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
 from hearsay.cli.terminal import print_error
 from hearsay.export.dot import dot
-from hearsay.export.perfetto import perfetto
-from hearsay.export.shiviz import shiviz
 from hearsay.export.table import write_csv, write_parquet
+from hearsay.export.timelines import perfetto, shiviz
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
-from hearsay.report.from_run import messages_of
+from hearsay.report.writing import messages_of
 from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts
 

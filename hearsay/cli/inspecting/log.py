@@ -12,20 +12,16 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.spelling import not_one_of
-from hearsay.cli.inspecting.around import (
-    AROUND_FAILURE,
-    Part,
-    part_around,
-)
+from hearsay.checker.anomalies import visible_at
+from hearsay.checker.verdict import Invalid
 from hearsay.cli.inspecting.no_match import say_no_match
 from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.call import Failed, Indeterminate, Ok, Txn, function_of, key_of
+from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
-from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import (
     clock_for,
     describe_call,
@@ -35,6 +31,7 @@ from hearsay.histories.notation import (
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
+from hearsay.histories.values import to_json
 from hearsay.report.log import SOURCES, LogLine, read_run_log
 from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
@@ -243,3 +240,77 @@ def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
             style="bold reverse" if op.index in marked else "",
         )
     return table
+
+
+# --------------------------------------------------------------------------------------
+# Find the time window that ``--around`` selects, near an operation or the run's failure.
+
+FAILURE: Final = "failure"
+AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows the whole run."
+"""The note below a listing that shows only the time around the failure, as it does by default."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """A time window of a run, in nanoseconds, and the indices of the operations to highlight."""
+
+    begin: float
+    end: float
+    ops: frozenset[int]
+
+    def shows(self, op: Op) -> bool:
+        """Return whether ``op`` is highlighted, or overlaps this time window."""
+        ended = op.invoked if op.completed == FOREVER else op.completed
+        return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
+
+
+def part_around(
+    around: str | None, within_ms: float, run: RunDirectory | None, history: History
+) -> Part | None:
+    """Return the window that the ``--around`` value selects, widened by ``within_ms`` each way.
+
+    If ``around`` is ``None``, return the part around the run's failure, or ``None`` if the run did
+    not fail.
+
+    Raises:
+        BadInput: There is no such operation or no failure; the message names the option.
+    """
+    if around is not None and around.isdecimal():
+        if int(around) >= len(history.ops):
+            raise BadInput(f"--around: the run has no operation {around}")
+        return _part(history, frozenset((int(around),)), int(around), None, within_ms)
+    if around not in (None, FAILURE):
+        raise BadInput(
+            f"--around: {around!r} is neither the number of an operation nor {FAILURE!r}"
+        )
+    verdict = None if run is None else run.read_verdict()
+    if isinstance(verdict, Invalid):
+        first = verdict.anomalies[0]
+        ops = frozenset(index for index in first.evidence if index < len(history.ops))
+        last = max(ops, key=lambda index: _end(history, index), default=None)
+        culprit = last if first.culprit is None else first.culprit
+        return _part(history, ops, culprit, visible_at(first, history), within_ms)
+    if around == FAILURE:
+        raise BadInput("--around: no failure is known in this run; 'hearsay check' looks for one")
+    return None
+
+
+def _part(
+    history: History, ops: frozenset[int], op: int | None, at: int | None, within_ms: float
+) -> Part | None:
+    """Return the time window that covers operation ``op`` and time ``at``, plus a margin.
+
+    Either may be ``None``. If both are, return ``None``.
+    """
+    times = [] if at is None else [at]
+    if op is not None:
+        times += [history.op(op).invoked, _end(history, op)]
+    if not times:
+        return None
+    margin = within_ms * 1e6
+    return Part(begin=min(times) - margin, end=max(times) + margin, ops=ops)
+
+
+def _end(history: History, index: int) -> int:
+    op = history.op(index)
+    return op.invoked if op.completed == FOREVER else op.completed

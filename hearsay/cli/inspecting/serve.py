@@ -9,8 +9,7 @@ from typing import Final
 
 import uvicorn
 
-from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
 from hearsay.cli.terminal import Terminal
 from hearsay.web.app import pages
 

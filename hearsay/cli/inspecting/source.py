@@ -19,9 +19,8 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
 from hearsay.judging.inspector import read_traces
-from hearsay.runs.pipes import rereadable
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.target import history_file
+from hearsay.runs.target import history_file, rereadable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,16 +7,15 @@ import random
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.loading import names_code
 from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
-from hearsay.driver.user_generator import generator_of
+from hearsay.driver.planning import generator_of
 from hearsay.histories.call import Call
 from hearsay.histories.op import ProcessId
-from hearsay.runs.user_workloads import load_workload, require_complete, stock_name, workloads_of
+from hearsay.runs.resolve import load_workload, require_complete, stock_name, workloads_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,

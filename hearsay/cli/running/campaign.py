@@ -22,19 +22,16 @@ from rich.progress import (
     TimeElapsedColumn,
 )
 
-from hearsay.base import mounts
-from hearsay.base.errors import BadInput, HearsayError
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base import files
+from hearsay.base.errors import BadInput, ExitCode, HearsayError
 from hearsay.base.files import writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign import wording
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
-from hearsay.campaign.coverage import Coverage
+from hearsay.campaign.for_ci import junit, junit_of_error, markdown, markdown_of_error
+from hearsay.campaign.groups import write_tests
 from hearsay.campaign.jobs import WorkerSettings
-from hearsay.campaign.junit import junit, junit_of_error
-from hearsay.campaign.local_workers import LocalWorkers
-from hearsay.campaign.markdown import markdown, markdown_of_error
 from hearsay.campaign.records import (
     CODES,
     DISTURBED,
@@ -47,16 +44,16 @@ from hearsay.campaign.records import (
     Record,
     Shrunk,
 )
-from hearsay.campaign.regressions import write_tests
 from hearsay.campaign.spec import Spec, first_seed, read_spec, spec_for
-from hearsay.campaign.summary import Ending, FailureGroup, Summary, planned, summarize
+from hearsay.campaign.summary import Coverage, Ending, FailureGroup, Summary, planned, summarize
 from hearsay.campaign.task import Task
+from hearsay.campaign.work import LocalWorkers
+from hearsay.cli.failures import interrupted_once
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.cli.interrupts import interrupted_once
 from hearsay.cli.terminal import Terminal, screen_width
 from hearsay.histories.quantities import format_count
 from hearsay.report.text import COLOURS, SCREEN_ROWS
-from hearsay.report.wrapping import in_rows, rows_of
+from hearsay.report.wording import in_rows, rows_of
 from hearsay.web.campaign_page import page
 
 if TYPE_CHECKING:
@@ -158,7 +155,7 @@ def conduct_campaign(
                 with screen:
                     ending = conductor.conduct()
             except CannotRun as stuck:
-                mounts.remove(directory.path)  # Resumed, it would count these failures.
+                files.remove(directory.path)  # Resumed, it would count these failures.
                 raise stuck.error from None
         swept = sweep(store, directory.name, conductor.findings)
         summary = _conclude(directory, store, record, conductor, ending)

@@ -77,7 +77,7 @@ def simulate(
     run. The same seed gives the same run again. The runs form a campaign, with a page that groups
     their failures.
     """
-    from hearsay.cli.planted_bug import list_bugs
+    from hearsay.cli.conclusion import list_bugs
     from hearsay.cli.running.campaign import CampaignOptions
     from hearsay.cli.terminal import Terminal
     from hearsay.lab.cli.simulate import run_seeds
@@ -139,11 +139,11 @@ def replay(
     """
     arguments = tuple(sys.argv[1:])
     if until is not None or then is not None:
-        from hearsay.lab.cli.futures import try_futures
+        from hearsay.lab.cli.replay import try_futures
 
         raise typer.Exit(try_futures(run, store, arguments, until_s=until, then=then, jobs=jobs))
 
-    from hearsay.cli.running.replay import replay_live
+    from hearsay.cli.running.run import replay_live
     from hearsay.runs.store import RunStore
 
     first = RunStore(store).find(run)

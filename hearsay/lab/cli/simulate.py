@@ -5,12 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.campaign.conduct import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
-from hearsay.cli.planted_bug import unseen
+from hearsay.cli.conclusion import unseen
 from hearsay.cli.running.campaign import CampaignOptions, conduct_campaign, say_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.report.text import COLOURS

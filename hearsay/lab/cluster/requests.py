@@ -10,6 +10,7 @@ import json
 from typing import Any, Final, assert_never
 
 from hearsay.base.errors import BadInput
+from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -41,6 +42,7 @@ from hearsay.histories.call import (
     answers_with,
 )
 from hearsay.histories.notation import describe_call
+from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -51,6 +53,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     Execute,
     Request,
     Retries,
+    SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -314,3 +317,21 @@ def _stored(value: Scalar) -> core.Scalar:
     # True == 1 and 1.0 == 1 would make two writes look alike to a checker.
     assert not isinstance(value, bool | float), f"cannot store a bool or a float: {value!r}"
     return value
+
+
+# --------------------------------------------------------------------------------------
+# How long the clients of the built-in cluster wait, in live and simulated runs alike.
+
+GRACE_MS: Final = 1000
+"""The driver waits this much longer for a call than the client of the built-in cluster does.
+
+So the client times out first, and its more informative error goes into the history.
+"""
+
+
+def session_timeouts(options: RunOptions) -> SessionTimeouts:
+    """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
+    return SessionTimeouts(
+        attempt=Nanos(options.operation_timeout_ms * MS // 2),
+        operation=Nanos(options.operation_timeout_ms * MS),
+    )

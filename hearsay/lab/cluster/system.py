@@ -5,7 +5,9 @@ It is described to Hearsay as any other system is.  Its options are --bug and --
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+import itertools
+from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -13,37 +15,50 @@ from typing import Final, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
-from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
+from hearsay.histories.call import Call, Outcome
 from hearsay.lab.cluster.calls import ExchangeCalls
-from hearsay.lab.cluster.client import SessionClient
 from hearsay.lab.cluster.client_log import ClientLog
-from hearsay.lab.cluster.control import Control
-from hearsay.lab.cluster.requests import policy_of
-from hearsay.lab.cluster.settling import waits
-from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
+from hearsay.lab.cluster.requests import (
+    GRACE_MS,
+    outcome_of,
+    policy_of,
+    request_of,
+    session_timeouts,
+)
+from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
 from hearsay.lab.own_faults import GOSSIP_CUT, PULL_CUT
-from hearsay.nemesis.effects import Evidence
+from hearsay.nemesis.conditions import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.client_session import Retries
-from hearsay.system_under_test.gossip_raft.core.log.membership import outsiders
+from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss, outsiders
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
+    Administration,
     Consistency,
+    GetStatus,
+    Message,
     RemoveServer,
+    Results,
+    Status,
     TransferLeadership,
 )
-from hearsay.system_under_test.gossip_raft.core.types import ClientId
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NODE_MODULE, NodeSpec
-from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     HEADER_BYTES,
+    is_snapshot,
     payload_at,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import Redirects
+from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
+    Administrator,
+    Connections,
+    GrpcClient,
+    Redirects,
+)
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import module_command
 from hearsay.system_under_test.settings import Campaign, Clients, Files
@@ -228,3 +243,95 @@ def _names(nodes: Sequence[Node]) -> tuple[NodeId, ...]:
 
 
 system: Final = GossipRaft()
+
+
+# --------------------------------------------------------------------------------------
+# Make the calls of a workload to a live gossip-Raft cluster.
+
+
+class SessionClient:
+    """A client that translates calls into requests of one session, and replies into outcomes.
+
+    Read requests use the consistency level given as ``reads``, unless the workload itself
+    asks for a level weaker than linearizable.
+    """
+
+    def __init__(self, session: GrpcClient, workload: str, reads: Consistency) -> None:
+        self._session = session
+        self._workload = workload
+        self._reads = reads
+        self.asked = ""
+
+    async def call(self, call: Call) -> Outcome:
+        request = request_of(call, self._workload, self._reads)
+        ending = await self._session.call(request)
+        self.asked = self._session.asked or ""
+        return outcome_of(call, ending)
+
+    async def close(self) -> None:
+        await self._session.close()
+
+
+# --------------------------------------------------------------------------------------
+# Observe and administer the nodes of a live cluster, directly and not through the proxies.
+
+STATUS_TIMEOUT_S: Final = 0.5
+ADMINISTRATION_TIMEOUT_S: Final = 5.0
+
+
+class Control:
+    """The harness's own connections to the nodes, which listen at ``addresses``."""
+
+    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
+        self._addresses = addresses
+        self._cluster = cluster
+        self._connections = {
+            node: Connections({node: address}, cluster) for node, address in addresses.items()
+        }
+        self._requests = itertools.count(1)
+
+    async def statuses(self) -> dict[NodeId, Status]:
+        """Return the status of every node that answers."""
+        answers = await asyncio.gather(*map(self._status, self._addresses))
+        return {node: s for node, s in zip(self._addresses, answers, strict=True) if s is not None}
+
+    async def obstacle(self, node: NodeId, *, stays: bool) -> str | None:
+        """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
+
+        No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
+        its disk, and ``False`` if it would be removed from the cluster.
+        """
+        statuses = await self.statuses()
+        sound = [other for other, status in statuses.items() if not _recovers(other, status)]
+        memberships = [status.membership for status in statuses.values()]
+        return obstacle_to_loss(node, memberships, sound, stays=stays)
+
+    async def administer(self, request: Administration, success: str) -> Evidence:
+        """Send ``request`` to the leader; report the text ``success`` if it succeeds."""
+        async with Administrator(self._addresses, self._cluster) as administrator:
+            try:
+                answer = await administrator.ask(request, ADMINISTRATION_TIMEOUT_S)
+            except NotConnected as error:
+                return Evidence(str(error), effect=False)
+        if isinstance(answer, Results):
+            return Evidence(success, effect=True)
+        return Evidence(answer.reason, effect=False)
+
+    async def disconnect(self, *nodes: NodeId) -> None:
+        """Close the connections to ``nodes``; new ones are made when they are needed."""
+        for node in nodes:
+            await self._connections[node].close()
+
+    async def _status(self, node: NodeId) -> Status | None:
+        question = Message(
+            "harness", node, RequestId(next(self._requests)), Term(0), (), GetStatus()
+        )
+        try:
+            answer = await self._connections[node].ask(question, STATUS_TIMEOUT_S)
+        except (NotConnected, NoAnswer, CodecError):
+            return None
+        return answer.body if isinstance(answer.body, Status) else None
+
+
+def _recovers(node: NodeId, status: Status) -> bool:
+    return any(record.node == node and record.recovering for record in status.records)

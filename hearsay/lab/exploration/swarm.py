@@ -31,7 +31,7 @@ from hearsay.lab.exploration.guided_swarm import (
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.faults.clock import breaks_leases
-from hearsay.nemesis.faults.membership import MembershipFault
+from hearsay.nemesis.faults.operator import MembershipFault
 from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of, variants_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed

@@ -19,19 +19,19 @@ from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
-from hearsay.nemesis.effects import Moment
+from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import SkewClock
-from hearsay.nemesis.faults.damage import FileFault, FlipBit
+from hearsay.nemesis.faults.disk import FileFault, FlipBit
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.shrinking.failure import start_of
-from hearsay.shrinking.simpler_steps import without_triggers
+from hearsay.shrinking.candidate import without_triggers
+from hearsay.shrinking.search import start_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.generators.scripted import script_of
+from hearsay.workloads.generators.combinators import script_of
 
 _STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}
 _SKEW_MAX_NS: Final = 3 * SECOND

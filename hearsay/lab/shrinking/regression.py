@@ -18,12 +18,11 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput
 from hearsay.base.files import read_json, writing
 from hearsay.checker.base import Budget
-from hearsay.checker.signatures import Signature, by_signature
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdict import Invalid, Signature, by_signature
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
-from hearsay.lab.simulated.files import write_run
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
+from hearsay.lab.simulated.store import write_run
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.runs.options import RunOptions
@@ -31,7 +30,7 @@ from hearsay.runs.provenance import record_of
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.generators.scripted import ScriptedCall
+from hearsay.workloads.generators.combinators import ScriptedCall
 
 
 class Regression(Struct, frozen=True, kw_only=True):

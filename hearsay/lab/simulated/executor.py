@@ -29,9 +29,8 @@ from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.op import ProcessId
-from hearsay.lab.cluster.agreement import disagreement, disconnection, rest
 from hearsay.lab.cluster.requests import outcome_of, request_of
-from hearsay.lab.cluster.settling import waits
+from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Leads, Occurrence, Restarts, Succession

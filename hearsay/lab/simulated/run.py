@@ -23,8 +23,7 @@ from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.figures import LIMITS, figures_of
-from hearsay.lab.cluster.requests import policy_of
-from hearsay.lab.cluster.timeouts import GRACE_MS, session_timeouts
+from hearsay.lab.cluster.requests import GRACE_MS, policy_of, session_timeouts
 from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.executor import SimulatedRun
 from hearsay.nemesis.schedule import Schedule

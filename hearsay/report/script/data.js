@@ -11,7 +11,7 @@
  *   index of each operation in a dependency cycle to the name of its transaction
  */
 
-/** Decode a column of integers that hearsay/report/packing.py packed. The text is Base64 of LEB128 numbers: first
+/** Decode a column of integers that hearsay/report/payload.py packed. The text is Base64 of LEB128 numbers: first
  * the column's length, then each value's difference from the previous one, in zigzag coding.
  * @param {string} text @returns {Float64Array} */
 export function unpack(text) {

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence, Set
+from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.formats.codec import Codec, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import Codec, HistoryEntry, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
@@ -13,7 +14,6 @@ from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE
 from hearsay.histories.formats.codecs.versions import Versions
-from hearsay.histories.formats.entry import HistoryEntry
 
 _CODECS: Final[tuple[Codec, ...]] = (
     *(ANY_STORE, Registers(), Texts(), Sets(), Counters(), Queues(), Locks(), Identifiers()),
@@ -50,3 +50,26 @@ def _can_read(codec: Codec, calls: Iterable[HistoryEntry]) -> bool:
     except Unreadable:
         return False
     return True
+
+
+# --------------------------------------------------------------------------------------
+# Parse histories in which a read of nil means "the key was absent", never "not recorded".
+
+
+@dataclass(frozen=True, slots=True)
+class NilIsAbsent:
+    """A wrapper that makes a codec always take a read of nil to mean that the key was absent."""
+
+    codec: Codec
+
+    @property
+    def vocabulary(self) -> Vocabulary:
+        """Return the calls that the wrapped codec allows."""
+        return self.codec.vocabulary
+
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+        del nil_is_absent
+        return self.codec.suited_to(entries, nil_is_absent=True)
+
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
+        return self.codec.read(asked, answered)

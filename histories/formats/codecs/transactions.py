@@ -20,7 +20,17 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import (
+    PROCESS_MAX,
+    Data,
+    Exchange,
+    HistoryEntry,
+    LeftOut,
+    Members,
+    Reading,
+    Unreadable,
+    Vocabulary,
+)
 from hearsay.histories.formats.codecs.base import (
     REFUSED,
     KeyNames,
@@ -34,7 +44,6 @@ from hearsay.histories.formats.codecs.base import (
     scalar,
     unused_argument,
 )
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry, Members
 
 STORE: Final = ""
 """The ``Txn.key`` of transactions that all share one store, which needs no name."""

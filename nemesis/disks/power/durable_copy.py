@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power import inodes
-from hearsay.nemesis.disks.power.survivors import SECTOR, choose_survivors, surviving_size
-from hearsay.nemesis.effects import Tearing
+from hearsay.nemesis.disks.power.inodes import SECTOR, choose_survivors, surviving_size
 from hearsay.nemesis.supervisor.call import SystemCall, WriteSpan
 
 PAGE: Final = 4096

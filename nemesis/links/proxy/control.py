@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final, TypeAlias, assert_never
 
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import (
     Condition,
@@ -23,11 +23,9 @@ from hearsay.nemesis.links.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.nemesis.links.gate import Gate
-from hearsay.nemesis.links.layer import LinkLayer
+from hearsay.nemesis.links.layer import Gate, LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.nemesis.links.proxy.listener import Listener
-from hearsay.nemesis.links.proxy.tcp import Proxy
+from hearsay.nemesis.links.proxy.tcp import Listener, Proxy
 from hearsay.system_under_test.multiplexed import Multiplexed
 
 MAIN: Final = ""

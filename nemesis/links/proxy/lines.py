@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from hearsay.nemesis.links.conditions import fate_of_request
-from hearsay.nemesis.links.gate import Gate
+from hearsay.nemesis.links.layer import Gate
 
 
 class _Late(NamedTuple):

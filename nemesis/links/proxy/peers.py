@@ -1,4 +1,4 @@
-"""Find out which nodes have a connection straight to one another, by their sockets (Linux only).
+"""Find out which node has opened a connection, and which nodes bypass the proxies (Linux only).
 
     node -> its processes -> the inodes of their sockets -> the socket at the other end -> its node
 
@@ -8,14 +8,16 @@ call it in a thread.
 
 from __future__ import annotations
 
+import os
 import socket
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from pathlib import Path
 from typing import Final, NamedTuple
 
-from hearsay.nemesis.links.proxy.sockets import ask_kernel, sockets_of
 from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.linux import read_as_owner
 
 _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": "0A", "udp": "07"}
@@ -87,3 +89,120 @@ def _unix_ends() -> Iterator[tuple[int, int]]:
             own, _, attribute, other = _UNIX_ANSWER.unpack_from(answer)
             if attribute == _PEER:
                 yield own, other
+
+
+# --------------------------------------------------------------------------------------
+# Find out which node opened a connection to us, by finding its socket's process (Linux only).
+#
+# accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
+
+_ANY_COOKIE: Final = b"\xff" * 8
+_INODE_AT: Final = 68
+"""The byte offset of the inode in a netlink answer: the last field of ``inet_diag_msg``."""
+
+
+class Openers:
+    """Identifies the node that opened a connection.
+
+    It looks for the process that holds the connection's other end. Listing the processes of all
+    nodes takes milliseconds, and so does listing their sockets, so both lists are cached.  If each
+    connection of a burst took that long, nodes would time out and connect again, without end.
+    """
+
+    def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
+        """Store ``roots``, a callback that maps each running node to its top process's PID."""
+        self._roots = roots
+        self._known: dict[tree.TreeProcess, str] = {}
+        self._owners: dict[int, str] = {}
+
+    def __call__(self, accepted: socket.socket) -> str | None:
+        """Return the node that opened a loopback connection, or ``None`` if no node did.
+
+        ``accepted`` is our end of the connection.
+        """
+        inode = _inode_of_other_end(accepted)
+        if inode is None:
+            return None
+        found = self._owners.get(inode) or self._owner(inode)
+        if found is None and inode not in sockets_of(os.getpid()):
+            self._known = {
+                member: node for node, root in self._roots().items() for member in tree.living(root)
+            }
+            found = self._owner(inode)
+        return found
+
+    def _owner(self, inode: int) -> str | None:
+        self._owners = {}
+        for member, node in self._known.items():
+            if (inodes := sockets_of(member.pid)) and tree.lives(member):
+                self._owners |= dict.fromkeys(inodes, node)
+        return self._owners.get(inode)
+
+
+def _inode_of_other_end(accepted: socket.socket) -> int | None:
+    """Ask Linux for the inode of the socket that connected to ``accepted``."""
+    try:
+        ends = accepted.getpeername(), accepted.getsockname()
+    except OSError:
+        return None  # The connection is over.
+    ports = struct.pack(">HH", ends[0][1], ends[1][1])
+    hosts = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in ends)
+    question = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
+    for answer in ask_kernel(question + ports + hosts + bytes(4) + _ANY_COOKIE):
+        (inode,) = struct.unpack_from("=I", answer, _INODE_AT)
+        return int(inode) or None
+    return None  # There is no such socket any more.
+
+
+# --------------------------------------------------------------------------------------
+# Ask Linux about sockets, and about the processes that have them open.
+#
+# Any user may ask the kernel for a socket's inode. Only root and a process's owner may see which
+# inodes that process has open.
+
+_SOCK_DIAG: Final = 4
+"""The netlink protocol by which the kernel describes sockets (NETLINK_SOCK_DIAG)."""
+_BY_FAMILY: Final = 20
+"""The netlink message type of a query about a socket, and of its answer (SOCK_DIAG_BY_FAMILY)."""
+_REQUEST: Final = 1
+_DUMP: Final = 0x300
+_HEADER: Final = struct.Struct("=IHHII")
+"""Length, type, flags, sequence, port: the beginning of every netlink message."""
+
+
+def sockets_of(pid: int) -> set[int]:
+    """Return the inodes of the sockets that a process has open; none if it is gone."""
+    with suppress(OSError):
+        return read_as_owner(tree.PROC / str(pid), _sockets_in)
+    return set()
+
+
+def ask_kernel(question: bytes, *, about_all: bool = False) -> Iterator[bytes]:
+    """Send a request of sock_diag(7); yield the description of each socket that it asks about.
+
+    Yield nothing if there is no such socket, or if the kernel does not answer such questions.
+    """
+    flags = _REQUEST | _DUMP * about_all
+    header = _HEADER.pack(_HEADER.size + len(question), _BY_FAMILY, flags, 0, 0)
+    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+        kernel.send(header + question)
+        answers = b""
+        while True:
+            answers = answers or kernel.recv(1 << 16)
+            length, kind, *_ = _HEADER.unpack_from(answers)
+            if kind != _BY_FAMILY:  # An error, or the end of the list.
+                return
+            yield answers[_HEADER.size : length]
+            if not about_all:
+                return
+            answers = answers[length:]
+
+
+def _sockets_in(process: Path) -> set[int]:
+    inodes = set()
+    for file in os.listdir(process / "fd"):  # noqa: PTH208  Paths would take three times as long.
+        with suppress(FileNotFoundError):  # The file was closed meanwhile.
+            link = os.readlink(f"{process}/fd/{file}")  # noqa: PTH115
+            if link.startswith("socket:["):
+                inodes.add(int(link.removeprefix("socket:[")[:-1]))
+    return inodes

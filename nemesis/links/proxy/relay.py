@@ -36,7 +36,7 @@ from hearsay.nemesis.links.conditions import (
     fate_of_reply,
     fate_of_request,
 )
-from hearsay.nemesis.links.gate import Gate
+from hearsay.nemesis.links.layer import Gate
 from hearsay.nemesis.links.proxy.http2 import (
     HEADER_BYTES,
     PREFACE,

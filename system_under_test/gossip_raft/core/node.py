@@ -16,10 +16,9 @@ from hearsay.histories.cluster.trace import (
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.changes import Changes
-from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
-from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
+from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections, Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
-from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, results_digest
+from hearsay.system_under_test.gossip_raft.core.log.log import entry_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.messages import (
     BETWEEN_NODES,
     FROM_CLIENTS,

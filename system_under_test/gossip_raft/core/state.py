@@ -27,13 +27,13 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.core.log.digest import (
+from hearsay.system_under_test.gossip_raft.core.log.log import (
+    Log,
     chain,
     entry_digest,
     image_digest,
     log_digest,
 )
-from hearsay.system_under_test.gossip_raft.core.log.log import Log
 from hearsay.system_under_test.gossip_raft.core.log.membership import Memberships
 from hearsay.system_under_test.gossip_raft.core.messages import Body
 from hearsay.system_under_test.gossip_raft.core.ready import Persist

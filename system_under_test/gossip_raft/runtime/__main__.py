@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_to
+from hearsay.system_under_test.gossip_raft.runtime.records import log_to
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready

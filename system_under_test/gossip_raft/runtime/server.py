@@ -23,10 +23,9 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock, monotonic_now
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
-from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
-from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
+from hearsay.system_under_test.gossip_raft.runtime.records import LoggedRecorder, TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
 from hearsay.system_under_test.processes.errors import ChildExitCode

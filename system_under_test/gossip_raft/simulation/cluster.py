@@ -10,9 +10,18 @@ from typing import Any, Final
 
 from hearsay.base.names import MS, NodeId
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.nemesis.effects import CLIENTS, Corruption, Evidence, Link, Moment, Tearing
+from hearsay.nemesis.conditions import (
+    CLIENTS,
+    ClockCondition,
+    Corruption,
+    DiskCondition,
+    Evidence,
+    Full,
+    Link,
+    Moment,
+    Tearing,
+)
 from hearsay.nemesis.links.conditions import Condition, Crowded, HalfOpen, Refusing
-from hearsay.nemesis.machine import ClockCondition, DiskCondition, Full
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
     ClientPolicy,
@@ -33,9 +42,11 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, InvariantViolation
 from hearsay.system_under_test.gossip_raft.ports import Storage, SyncFailed
-from hearsay.system_under_test.gossip_raft.simulation import administrator
-from hearsay.system_under_test.gossip_raft.simulation.administrator import SimulatedAdministrator
-from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
+from hearsay.system_under_test.gossip_raft.simulation import client as administrator
+from hearsay.system_under_test.gossip_raft.simulation.client import (
+    SimulatedAdministrator,
+    SimulatedClient,
+)
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.life import Life
 from hearsay.system_under_test.gossip_raft.simulation.network import (

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.nemesis.effects import Moment
+from hearsay.nemesis.conditions import Moment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.node import Node

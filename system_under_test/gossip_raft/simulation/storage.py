@@ -8,8 +8,14 @@ from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
 from hearsay.base.names import MS, NodeId
-from hearsay.nemesis.effects import Evidence
-from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
+from hearsay.nemesis.conditions import (
+    DiskCondition,
+    Evidence,
+    FailingSync,
+    Full,
+    ReadOnly,
+    SlowToSync,
+)
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     DamagedLog,
     Owner,

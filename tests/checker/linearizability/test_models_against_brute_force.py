@@ -15,7 +15,7 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.explanation.minimal import minimal_part
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.look_ahead_in_orders import with_look_ahead
+from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.histories.history import History
 from hearsay.histories.op import Op

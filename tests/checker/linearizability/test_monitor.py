@@ -9,9 +9,9 @@ import pytest
 
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model
-from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history

@@ -16,9 +16,9 @@ from hearsay.checker.linearizability.weaker.conditions import (
 )
 from hearsay.checker.models.catalogue import MODELS, known_as
 from hearsay.checker.models.counter import Counter
-from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 import pytest
 
 from hearsay.checker.base import Choice, Inconsistent, Model
-from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import Invalid, Valid
+from hearsay.checker.verdict import ForeignCall, Invalid, Valid
 from hearsay.histories.call import (
     Acquire,
     Add,

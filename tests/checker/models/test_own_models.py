@@ -36,9 +36,8 @@ from hearsay.checker.linearizability.weaker.conditions import (
     WeakerChecker,
 )
 from hearsay.checker.models import shortcuts
-from hearsay.checker.models.guarded import with_first_states
+from hearsay.checker.models.guarded import Snapshot, with_first_states
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.models.states import Snapshot
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history

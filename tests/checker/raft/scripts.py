@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hearsay.checker.base import Budget
-from hearsay.checker.raft.chain import EMPTY, link
 from hearsay.checker.raft.invariants import check_traces
+from hearsay.checker.raft.prefix import EMPTY, link
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,

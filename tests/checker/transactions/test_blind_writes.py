@@ -172,9 +172,7 @@ def test_a_read_after_an_own_write_can_break_read_committed(
 def test_a_read_after_an_own_append_adds_to_the_causal_past(
     chained_from: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(
-        "hearsay.checker.transactions.polygraph.visibility.CHAINED_FROM", chained_from
-    )
+    monkeypatch.setattr("hearsay.checker.transactions.polygraph.decide.CHAINED_FROM", chained_from)
     text = """
         0: txn { append x 1; append y 1 }             [0, 30]
         1: txn { append x 2; read x } -> [1, 2]       [0, 10]

@@ -10,10 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.groups import group_findings
-from hearsay.campaign.regressions import write_tests
+from hearsay.campaign.groups import group_findings, write_tests
+from hearsay.campaign.records import Subject
 from hearsay.campaign.spec import tasks_of
-from hearsay.campaign.subject import Subject
 from hearsay.driver.planning import plan_faults
 from hearsay.nemesis.schedule import encode
 from hearsay.runs.provenance import record_of

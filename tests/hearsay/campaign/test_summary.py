@@ -11,13 +11,11 @@ import pytest
 from markdown_it import MarkdownIt
 from msgspec.structs import replace
 
+from hearsay.campaign.for_ci import junit, markdown
 from hearsay.campaign.groups import group_findings
-from hearsay.campaign.junit import junit
 from hearsay.campaign.known import KnownFailure
-from hearsay.campaign.markdown import markdown
-from hearsay.campaign.records import CampaignRecord, Canary, Record
+from hearsay.campaign.records import CampaignRecord, Canary, Record, Subject
 from hearsay.campaign.spec import Matrix, Spec
-from hearsay.campaign.subject import Subject
 from hearsay.campaign.summary import Ending, Summary, is_finished, read_summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.wording import sentence

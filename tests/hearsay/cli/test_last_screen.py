@@ -11,7 +11,7 @@ from hearsay.cli.running.campaign import fit_groups
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.report.text import SCREEN_ROWS
-from hearsay.report.wrapping import rows_of
+from hearsay.report.wording import rows_of
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 

@@ -7,8 +7,7 @@ import shlex
 import pytest
 from typer.main import get_command
 
-from hearsay.cli.maelstrom_flags import translate
-from hearsay.cli.main import app
+from hearsay.cli.main import app, translate
 from hearsay.runs.options import OPTIONS
 from hearsay.runs.resolve import read_options
 

@@ -37,6 +37,7 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Draws,
     EachWorker,
     Generator,
     Limit,
@@ -46,7 +47,6 @@ from hearsay.workloads.generators.base import (
     Step,
     once,
 )
-from hearsay.workloads.generators.draws import Draws
 from tests.hearsay.virtual_run import (
     Client,
     Run,

@@ -12,8 +12,8 @@ from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
@@ -22,11 +22,11 @@ from hearsay.histories.op import replace_fields
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.stalls import MATCH
+from hearsay.lab.diagnosis.surroundings import COMPARE
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
-from hearsay.lab.diagnosis.wrong_copies import COMPARE
 from hearsay.lab.shrinking.regression import read_regression
-from hearsay.lab.simulated.judge import run_and_judge_simulated
 from hearsay.lab.simulated.run import simulate
+from hearsay.lab.simulated.store import run_and_judge_simulated
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in

@@ -14,8 +14,7 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import EnvironmentFailure, ExitCode
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid
@@ -29,8 +28,7 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.live.run import Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.faults.damage import FlipBit
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.disk import FlipBit, LosePower
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
 from hearsay.runs.options import RunOptions

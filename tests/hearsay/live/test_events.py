@@ -11,7 +11,7 @@ import pytest
 import hearsay
 from hearsay import Node
 from hearsay.base.errors import BadInput
-from hearsay.live.file_changes import FileChanges
+from hearsay.live.events import FileChanges
 from tests.sets_on_disk import SetsOnDisk
 
 SERVER = """

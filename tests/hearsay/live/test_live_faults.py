@@ -20,22 +20,23 @@ from hearsay.histories.journal import read_trace
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.effects import Moment
+from hearsay.nemesis.conditions import Moment, SlowToSync
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
+    FlipBit,
+    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,
     TearLog,
+    ZeroBlock,
 )
-from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate
 from hearsay.nemesis.inject import heal_all, inject, undo
-from hearsay.nemesis.machine import SlowToSync
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
 from tests.supervised import require_supervisor

@@ -11,7 +11,7 @@ import pytest
 from hearsay import Call, Clients, Failed, Node, Ok, Outcome, Settling, Wait, Write
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.effects import CLIENTS
+from hearsay.nemesis.conditions import CLIENTS
 from hearsay.workloads.client_options import Contact
 from tests.hearsay.live.test_own_trouble import Idle
 

@@ -18,7 +18,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.live.run import StopOnViolation, monitor_for
 from hearsay.workloads.catalogue import all_checkers, workload
 
 

@@ -14,8 +14,8 @@ from hearsay.lab.diagnosis import inspector
 from hearsay.lab.diagnosis.inspector import CAPTURED
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.report import from_run
-from hearsay.report.from_run import messages_of, store_verdict
+from hearsay.report import writing
+from hearsay.report.writing import messages_of, store_verdict
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
@@ -72,7 +72,7 @@ def test_a_report_that_cannot_be_written_leaves_the_verdict(
 
     store, run, analysis = stored
     run.verdict.unlink(missing_ok=True)
-    monkeypatch.setattr(from_run, "replace_file", full)
+    monkeypatch.setattr(writing, "replace_file", full)
     done = store_verdict(store, run, analysis)
     assert "No space left on device" in done.no_report
     assert run.read_verdict() == done.analysis.verdict
@@ -85,7 +85,7 @@ def test_a_run_in_a_read_only_store_gets_its_verdict(
         raise OSError(errno.EROFS, "Read-only file system", str(path))
 
     _, run, _ = stored
-    monkeypatch.setattr(from_run, "write_verdicts", read_only)
+    monkeypatch.setattr(writing, "write_verdicts", read_only)
     done = hearsay_here("check", run.path)
     assert done.returncode == 0, done
     assert "Valid: " in done.stdout

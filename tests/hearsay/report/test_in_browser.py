@@ -18,7 +18,7 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import ReportData
-from hearsay.report.node_logs import Excerpt, NodeLine
+from hearsay.report.log import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render
 from tests.checker.verdicts import valid
 from tests.hearsay.report.browser import Opened, launch, opened

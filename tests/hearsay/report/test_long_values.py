@@ -7,7 +7,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.models.lists import AppendList
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel
 from hearsay.checker.transactions.check import check as check_transactions
 from hearsay.checker.verdict import Invalid, Valid, Verdict

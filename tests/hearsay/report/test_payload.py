@@ -20,7 +20,6 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import pair
 from hearsay.report import payload
-from hearsay.report.packing import pack
 from hearsay.report.payload import (
     ROWS_MAX,
     UNKNOWN,
@@ -31,6 +30,7 @@ from hearsay.report.payload import (
     faults_payload,
     keys_of,
     ops_payload,
+    pack,
     run_span,
     sample_of,
     to_script_json,

@@ -8,9 +8,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
-from hearsay.runs.index import RunFilter
+from hearsay.runs.index import ABANDONED_S, MIB, RunFilter, prune
 from hearsay.runs.options import RunOptions
-from hearsay.runs.pruning import ABANDONED_S, MIB, prune
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
 from tests.hearsay.runs.searching import search_runs

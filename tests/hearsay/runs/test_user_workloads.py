@@ -22,7 +22,7 @@ from hearsay.base.names import Nanos
 from hearsay.checker import functions
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
-from hearsay.driver import user_generator
+from hearsay.driver import planning
 from hearsay.driver.planning import live_options
 from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.op import ProcessId
@@ -30,8 +30,8 @@ from hearsay.judging.judge import judge, judge_all
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, workload_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
-from hearsay.workloads.errors import BadOption
 from hearsay.workloads.generators.base import Context
+from hearsay.workloads.options import BadOption
 from tests.commands import hearsay_here
 
 SOURCE = """
@@ -240,10 +240,10 @@ def hang(*_: object) -> Iterable[Any]:
 def test_mistake_in_a_generator_is_blamed_on_its_line(
     members: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(user_generator, "STEP_MAX_S", 0.2)
+    monkeypatch.setattr(planning, "STEP_MAX_S", 0.2)
     context = Context(Nanos(0), (ProcessId(0),), 1)
     with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
-        user_generator.generator_of(own(**members), random.Random(1)).next(context)
+        planning.generator_of(own(**members), random.Random(1)).next(context)
 
 
 def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
@@ -254,7 +254,7 @@ def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
             threads.add(threading.current_thread())
             yield Read("x")
 
-    generator = user_generator.generator_of(own(calls=calls), random.Random(1))
+    generator = planning.generator_of(own(calls=calls), random.Random(1))
     for _ in range(3):
         generator = generator.next(Context(Nanos(0), (ProcessId(0),), 1))[1]
     (thread,) = threads

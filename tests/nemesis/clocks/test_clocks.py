@@ -18,8 +18,7 @@ from hearsay.base.wall_clock import monotonic_ns, utc_now
 from hearsay.nemesis.clocks import leased_time
 from hearsay.nemesis.clocks.clocks import NodeClock
 from hearsay.nemesis.clocks.leased_time import vdso_obstacle
-from hearsay.nemesis.effects import Evidence
-from hearsay.nemesis.machine import Bumped, Drifting, Skewed, Strobing
+from hearsay.nemesis.conditions import Bumped, Drifting, Evidence, Skewed, Strobing
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import TIMEOUT_S, eventually
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.nemesis.clocks.deviation import Deviation
-from hearsay.nemesis.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
+from hearsay.nemesis.clocks.leased_time import Deviation
+from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 
 
 def error(deviation: Deviation, now: int) -> int:

@@ -23,8 +23,15 @@ from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.disks import crash_points, disks
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
-from hearsay.nemesis.faults.disk import FillDisk, TearLog
+from hearsay.nemesis.faults.disk import (
+    FillDisk,
+    FlipBit,
+    LoseDisk,
+    RestoreFile,
+    TearLog,
+    TruncateFile,
+    ZeroBlock,
+)
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.definition import with_settings

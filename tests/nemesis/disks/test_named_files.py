@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.disks.named_files import BLOCK, SPARED, NamedFiles, content_size
+from hearsay.nemesis.disks.damage import BLOCK, SPARED, NamedFiles, content_size
 from hearsay.system_under_test.node import OUTPUT
 
 PATTERNS = ("wal/*.wal", "*.log")

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from hearsay import Add, Logs, Node, Ok, Read
-from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.names import NodeId
+from hearsay.base.tasks import LoopErrors
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.effects import Moment
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import FailSync, FillDisk, ReadOnlyDisk
 from hearsay.nemesis.faults.process import CrashAt

@@ -11,7 +11,7 @@ from typing import cast
 
 import pytest
 
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import CannotBite
 from hearsay.nemesis.links import layer
 from hearsay.nemesis.links.conditions import Cut

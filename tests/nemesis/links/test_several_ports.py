@@ -12,7 +12,7 @@ import pytest
 
 from hearsay import Client, Node, Settling, System
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 
 pytestmark = pytest.mark.live
 

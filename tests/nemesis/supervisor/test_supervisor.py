@@ -14,10 +14,9 @@ from queue import Queue
 
 import pytest
 
-from hearsay.nemesis.supervisor import trial
+from hearsay.nemesis.supervisor import supervisor
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
-from hearsay.nemesis.supervisor.filter import Trap, traps_of
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S
 from tests.supervised import supervised
@@ -195,4 +194,4 @@ def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_
         ask = "from hearsay.nemesis.supervisor import trial; why = trial.obstacle()"
         assert program.do(f"import site; site.main(); {ask}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
-    assert trial.obstacle() is None
+    assert supervisor.obstacle() is None

@@ -7,7 +7,7 @@ from typing import Any, Final, TypeVar
 
 from hearsay.base.names import MS, NodeId
 from hearsay.base.seeds import derive
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.system_under_test.gossip_raft.core.messages import Body, Message, PutEntries
 from hearsay.system_under_test.gossip_raft.core.rules import Rules

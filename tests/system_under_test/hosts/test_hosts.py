@@ -17,12 +17,11 @@ import pytest
 
 import hearsay
 from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
-from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
 from hearsay.base.names import NodeId
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
 from hearsay.runs.workers import spread

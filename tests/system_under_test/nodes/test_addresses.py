@@ -12,7 +12,7 @@ import pytest
 
 from hearsay import Client, Node, System
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Refusing
 
 pytestmark = pytest.mark.live

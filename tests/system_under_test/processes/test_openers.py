@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from hearsay.nemesis.links.proxy.openers import Openers
+from hearsay.nemesis.links.proxy.peers import Openers
 
 pytestmark = pytest.mark.live
 

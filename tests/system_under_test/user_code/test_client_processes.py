@@ -20,15 +20,14 @@ import pytest
 import hearsay
 from hearsay import Defaults
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.loop_errors import LoopErrors
+from hearsay.base.tasks import LoopErrors
 from hearsay.histories.call import Call, Failed, Ok, Read, Write
-from hearsay.nemesis.effects import CLIENTS
+from hearsay.nemesis.conditions import CLIENTS
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.user_code import client_processes
 from hearsay.system_under_test.user_code.client import OperationClient, RoutedClient
 from hearsay.system_under_test.user_code.client_processes import ClientProcesses
-from hearsay.system_under_test.user_code.first_calls import FIRST_CALLS
-from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.user_code.guarded import FIRST_CALLS, GuardedSystem
 from tests.processes import ROOT, wait_until_dead
 from tests.system_under_test.hosts.allowed import require_hosts
 from tests.system_under_test.user_code.test_guarded import NODE, StandIn, guarded, raising

@@ -35,8 +35,7 @@ from hearsay.system_under_test.user_code import client as guarded_client
 from hearsay.system_under_test.user_code import guarded as guarded_system
 from hearsay.system_under_test.user_code import threads
 from hearsay.system_under_test.user_code.client import Connections, GuardedClient, RoutedClient
-from hearsay.system_under_test.user_code.first_calls import FIRST_CALLS
-from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.user_code.guarded import FIRST_CALLS, GuardedSystem
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import shapes_of
 from tests.processes import python

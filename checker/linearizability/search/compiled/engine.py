@@ -16,10 +16,6 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.search.compiled import kernel
-from hearsay.checker.linearizability.search.compiled.counterexample import (
-    CompiledCounterexample,
-    ended_before,
-)
 from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.layout import (
     KnownSteps,
@@ -57,7 +53,9 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
     STEP_COSTS,
     STEPS_AT_FIRST,
+    CompiledCounterexample,
     Step,
+    ended_before,
     with_known,
     with_steps,
 )

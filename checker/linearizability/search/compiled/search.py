@@ -10,11 +10,10 @@ import numpy as np
 
 from hearsay.checker.base import Budget, Inconsistent, Model, State
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS
+from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS, CompiledCounterexample
 from hearsay.checker.linearizability.search.search import (
     DeadEnd,
     SearchCounterexample,

@@ -10,7 +10,7 @@ from hearsay.base.names import Nanos, NodeId
 from hearsay.histories.cluster.trace import UNSTAMPED, PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.config import Shape
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
-from hearsay.system_under_test.gossip_raft.core.gossip.round_trips import RoundTrips
+from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import RoundTrips
 from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
 from hearsay.system_under_test.gossip_raft.core.log.log import common_point
 from hearsay.system_under_test.gossip_raft.core.messages import (

@@ -89,7 +89,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     PortInUse,
     TooManyObjects,
 )
-from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_problems_to_stderr
+from hearsay.system_under_test.gossip_raft.runtime.records import log_problems_to_stderr
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, SessionRunner
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GATEWAY, Server, start_server

@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 from typer.main import get_command
 
-from hearsay.base.errors import BadInput
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.errors import BadInput, ExitCode
 from hearsay.cli.inspecting.check import OPTIONS_FOR_RUNS
 from hearsay.cli.main import app
 

@@ -16,7 +16,7 @@ import pytest
 
 from hearsay.base.names import Nanos
 from hearsay.lab.cluster.calls import ExchangeCalls
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Condition, Lossy, RpcFault, RpcFaultKind
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.protos.generated import gossip_raft_pb2 as wire

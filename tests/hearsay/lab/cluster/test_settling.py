@@ -11,8 +11,7 @@ from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.cluster.event import Settled, Wait
-from hearsay.lab.cluster.agreement import disagreement
-from hearsay.lab.cluster.settling import waits
+from hearsay.lab.cluster.settling import disagreement, waits
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated import run

@@ -18,7 +18,7 @@ from hearsay.histories.history import History
 from hearsay.judging import messages
 from hearsay.judging.messages import CLIENTS, Arrow, nearest
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.derived_messages import derive_messages, derived_messages
+from hearsay.lab.diagnosis.messages import derive_messages, derived_messages
 from tests.ops import op_of
 
 

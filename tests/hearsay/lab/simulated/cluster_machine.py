@@ -16,8 +16,8 @@ from hearsay.histories.call import Call, Indeterminate
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair
-from hearsay.lab.cluster.agreement import disagreement
 from hearsay.lab.cluster.requests import outcome_of, request_of
+from hearsay.lab.cluster.settling import disagreement
 from hearsay.lab.simulated.run import CORRECT
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault

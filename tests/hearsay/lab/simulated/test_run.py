@@ -15,7 +15,7 @@ from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import CALLS_WANTED, draw_plan
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import read_plan, simulate
-from hearsay.nemesis.faults.membership import MembershipFault
+from hearsay.nemesis.faults.operator import MembershipFault
 from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore

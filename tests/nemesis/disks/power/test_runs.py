@@ -12,11 +12,11 @@ import pytest
 from hearsay import Files, Node
 from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
+from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.machine import FailingSync
-from hearsay.nemesis.supervisor.trial import obstacle
+from hearsay.nemesis.supervisor.supervisor import obstacle
 from hearsay.nemesis.target import All
 from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in

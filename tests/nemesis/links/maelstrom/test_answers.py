@@ -20,7 +20,7 @@ from hearsay.judging.asked import checkers_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options
 from hearsay.system_under_test.databases.maelstrom import Client, Maelstrom
-from hearsay.system_under_test.maelstrom.answer_body import AnswerBody
+from hearsay.system_under_test.maelstrom import AnswerBody
 
 READ = Read("k0")
 ECHO = Txn("k0", (Write("k0", "Please echo 1"), READ))

@@ -11,7 +11,7 @@ from hearsay.driver.system_file import with_defaults
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
 from hearsay.runs.resolve import read_options
 from hearsay.system_under_test.databases.maelstrom import Client
-from hearsay.system_under_test.maelstrom.answer_body import AnswerBody
+from hearsay.system_under_test.maelstrom import AnswerBody
 
 SEND = Txn("k0", (Send("k0", 7),))
 POLL = Txn("", (Poll("k0", 2), Poll("k1", 0)))

@@ -7,11 +7,7 @@ import statistics
 
 import pytest
 
-from hearsay.system_under_test.maelstrom.network import (
-    LatencyDistribution,
-    MaelstromNetwork,
-    Topology,
-)
+from hearsay.system_under_test.maelstrom import LatencyDistribution, MaelstromNetwork, Topology
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 
 DEADLINE_S = 20.0

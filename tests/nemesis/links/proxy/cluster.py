@@ -9,7 +9,7 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Self
 
-from hearsay.nemesis.effects import CLIENTS
+from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 
 DEADLINE_S = 20.0

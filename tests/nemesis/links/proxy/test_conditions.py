@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import MS, Nanos
-from hearsay.nemesis.effects import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
@@ -241,7 +241,7 @@ DIES = """
 import asyncio, random, sys
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.nemesis.links.conditions import Cut
-from hearsay.nemesis.effects import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 
 async def main():
     layer = ProxyLayer(["n"], random.Random(0))

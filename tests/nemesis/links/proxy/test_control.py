@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut, Slow
 from hearsay.nemesis.links.proxy.control import MAIN, ProxyLayer
 from tests.nemesis.links.proxy.cluster import Cluster, Peer

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Lossy
-from hearsay.nemesis.links.gate import Gate
+from hearsay.nemesis.links.layer import Gate
 from hearsay.nemesis.links.proxy.lines import LineRelay
 
 

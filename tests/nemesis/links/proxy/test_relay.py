@@ -22,9 +22,9 @@ from hyperframe.frame import (
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
-from hearsay.nemesis.links.gate import Gate
+from hearsay.nemesis.links.layer import Gate
 from hearsay.nemesis.links.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
 from hearsay.nemesis.links.proxy.relay import ConnectionRelay
 

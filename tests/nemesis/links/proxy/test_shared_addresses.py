@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import NeedsHosts
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.proxy.control import ProxyLayer

@@ -11,10 +11,10 @@ from contextlib import ExitStack
 import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.nemesis.effects import Evidence, Link
+from hearsay.nemesis.conditions import Evidence, Link
 from hearsay.nemesis.links import layer
 from hearsay.nemesis.links.conditions import Cut, Flapping, Slow
-from hearsay.nemesis.links.switch.control import Port, Switch
+from hearsay.nemesis.links.switch.hosts import Port, Switch
 from tests.nemesis.links.switch.frames import ADDRESSES, datagram, segment
 
 AB = [Link("a", "b")]

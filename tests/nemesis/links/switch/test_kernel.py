@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut, HalfOpen, Refusing, SlowClose, Throttled
 from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
 from hearsay.system_under_test.hosts.host import on, run_in_host_loop

@@ -10,8 +10,8 @@ import pytest
 
 from hearsay.base.names import SECOND, NodeId
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.nemesis.effects import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import (
     Crowded,
     HalfOpen,

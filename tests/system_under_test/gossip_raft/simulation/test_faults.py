@@ -7,19 +7,20 @@ import random
 import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.nemesis.effects import Moment
+from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
+    FlipBit,
+    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,
     TearLog,
 )
-from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts

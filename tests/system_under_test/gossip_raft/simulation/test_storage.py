@@ -7,7 +7,7 @@ import random
 import pytest
 
 from hearsay.base.names import SECOND, NodeId
-from hearsay.nemesis.machine import DiskCondition, FailingSync, Full, ReadOnly
+from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,

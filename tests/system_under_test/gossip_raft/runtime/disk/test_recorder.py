@@ -12,8 +12,8 @@ from hearsay.histories.cluster import trace
 from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Incarnation, LogIndex, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
-from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
+from hearsay.system_under_test.gossip_raft.runtime.records import TraceRecorder
 
 EVENTS: tuple[trace.NodeEvent, ...] = (
     trace.Booted(

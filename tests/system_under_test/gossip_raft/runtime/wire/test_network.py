@@ -12,7 +12,7 @@ import pytest_asyncio
 from msgspec import structs
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.nemesis.effects import Link
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.system_under_test.gossip_raft.core.messages import (

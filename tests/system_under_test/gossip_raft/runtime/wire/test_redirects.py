@@ -14,9 +14,13 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     ReadKeys,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId
-from hearsay.system_under_test.gossip_raft.runtime.wire import redirects
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.gossip_raft.runtime.wire.redirects import REMEMBERED_NS, Redirects
+from hearsay.system_under_test.gossip_raft.runtime.wire import client as redirects
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
+    REMEMBERED_NS,
+    Connections,
+    GrpcClient,
+    Redirects,
+)
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
     N0,
     PATIENCE,

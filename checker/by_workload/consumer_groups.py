@@ -1,0 +1,276 @@
+"""Check Kafka's committed offsets, and the transactions that send and poll messages.
+
+A log's committed offset tells a new consumer where to resume.  These are the rules for an answer to
+``ListCommitted``, and the correct designs that each leaves room for:
+
+1.  It stems from a commit of that log that began before the answer came, or means "none yet".
+    Otherwise a consumer skips messages that nobody has processed (uncommitted-offset).
+
+    After a commit of 2, both 2 and 3 stem from it: Maelstrom lets a consumer resume at either.
+    A commit counts whatever its outcome, since one of several logs may be refused halfway.
+    "None yet" is nil, or any number up to the log's first known offset, which skips nothing.
+
+2.  It is not below an offset that the same node has listed before (nonmonotonic-commit), or whose
+    commit the same node has acknowledged (lost-commit).
+
+    A commit may overwrite a higher one, and gossip may then raise it part of the way.  So a lower
+    answer is wrong only if the node acknowledged, before the higher commit began, every commit that
+    the answer may stem from and every still lower one that it was asked for.  Commits at different
+    nodes count as unordered, as they may be in a sequentially consistent store.
+    One of several nodes may lag behind a commit that it has passed on, so there only its final
+    answer must show the commit.  A lone node must show it at once.
+
+No node has to show a commit that another has acknowledged: Maelstrom sets no limit on staleness.
+If a history does not name nodes, each process stands for one.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, Literal, NamedTuple
+
+import numpy as np
+
+from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.transactions.cycles.graph import components
+from hearsay.checker.verdict import Anomaly, Dependency
+from hearsay.histories.call import Commit, ListCommitted, Ok, Value, answered_steps
+from hearsay.histories.ending import final_reads
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.op import Op, precedes
+
+_SOURCE: Final = "Maelstrom, kafka"
+
+
+class _Offset(NamedTuple):
+    """An offset that ``op`` committed or listed; -1 if it listed none."""
+
+    op: Op
+    offset: int
+
+
+@dataclass(slots=True)
+class _Log:
+    """The commits of one log by their offset, and what each node has acknowledged and listed."""
+
+    key: str
+    commits: dict[int, list[Op]] = field(default_factory=lambda: defaultdict(list))
+    acknowledged: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
+    listed: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
+
+    def begun(self, listed: _Offset) -> Iterator[_Offset]:
+        """Yield the commits that began before an answer came."""
+        for offset, commits in self.commits.items():
+            yield from (_Offset(op, offset) for op in commits if not precedes(listed.op, op))
+
+    def origins(self, listed: _Offset) -> list[Op]:
+        """Return the commits from which an answer may stem."""
+        commits = (*self.commits.get(listed.offset, ()), *self.commits.get(listed.offset - 1, ()))
+        return [commit for commit in commits if not precedes(listed.op, commit)]
+
+
+class Commits:
+    """The commits in a history, and the answers about them.
+
+    Cost: O(n) in calls, times the calls on one log.
+    """
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._logs: dict[str, _Log] = {}
+        self._malformed: list[Anomaly] = []
+        self._asked: set[type] = set()
+        self._answered: set[type] = set()
+        for op in history.ops:
+            for step, answer in answered_steps(op.call, op.outcome):
+                if isinstance(step, Commit | ListCommitted):
+                    self._take(op, step, answer)
+
+    @property
+    def lacking(self) -> str:
+        """Name the answers that were asked for and never came, in the plural; "" if none."""
+        names = {Commit: "acknowledged commits", ListCommitted: "listed offsets"}
+        return " or ".join(names[kind] for kind in names if kind in self._asked - self._answered)
+
+    @property
+    def listed(self) -> int:
+        """Return the number of committed offsets that nodes have listed."""
+        return sum(len(answers) for log in self._logs.values() for answers in log.listed.values())
+
+    def anomalies(self, firsts: Mapping[str, int]) -> Iterator[Anomaly]:
+        """Report the answers that break a rule, given the first known offset of each log."""
+        yield from self._malformed
+        is_alone = len(set(map(_node, self._history.ops))) == 1
+        for log in self._logs.values():
+            for node, answers in log.listed.items():
+                ops = (answer.op for answer in answers)
+                finals = final_reads(ops, self._history, is_ending_known=True)
+                before: list[_Offset] = []
+                for answer in answers:
+                    if answer.offset > max(0, firsts.get(log.key, 1)) and not log.origins(answer):
+                        yield _uncommitted(log, answer)
+                        continue
+                    due = log.acknowledged[node] if is_alone or answer.op in finals else []
+                    if wrong := _regression(log, answer, due, before):
+                        yield wrong
+                    else:
+                        before.append(answer)
+
+    def _take(self, op: Op, step: Commit | ListCommitted, answer: Value) -> None:
+        log = self._logs.setdefault(step.key, _Log(step.key))
+        self._asked.add(type(step))
+        if isinstance(step, Commit):
+            log.commits[step.offset].append(op)
+        if not isinstance(op.outcome, Ok):
+            return
+        self._answered.add(type(step))
+        if isinstance(step, Commit):
+            log.acknowledged[_node(op)].append(_Offset(op, step.offset))
+        elif answer is None or type(answer) is int:
+            log.listed[_node(op)].append(_Offset(op, -1 if answer is None else answer))
+        else:
+            text = f"{_listing(log, op, describe_value(answer))}, which is not a whole number"
+            self._malformed.append(anomaly("uncommitted-offset", _SOURCE, (op,), text))
+
+
+def _node(op: Op) -> Hashable:
+    return op.node or op.process
+
+
+def _uncommitted(log: _Log, answer: _Offset) -> Anomaly:
+    text = f"{_listing(log, answer.op, answer.offset)}, which nobody had committed"
+    highest = max(log.begun(answer), key=lambda commit: commit.offset, default=None)
+    if highest is None:
+        return anomaly("uncommitted-offset", _SOURCE, (answer.op,), text)
+    text += f"; the highest commit so far was of offset {highest.offset}"
+    return anomaly("uncommitted-offset", _SOURCE, (highest.op, answer.op), text)
+
+
+def _regression(
+    log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
+) -> Anomaly | None:
+    """Report if ``answer`` is unlawfully below an earlier commit or answer of its node."""
+    node = _node(answer.op)
+    lower = [op for op, offset in log.begun(answer) if offset < answer.offset and _node(op) == node]
+    lower += log.origins(answer)
+    for earlier, is_commit in ((acknowledged, True), (listed, False)):
+        for higher in reversed(earlier):
+            if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
+                continue
+            later = [higher.op] if is_commit else log.origins(higher)
+            # An earlier answer that stems from no commit meant "none yet".
+            if later and all(_is_before(old, new) for old in lower for new in later):
+                kind, did = _LOST if is_commit else _WENT_BACK
+                text = (
+                    f"{_listing(log, answer.op, 'nothing' if answer.offset < 0 else answer.offset)}"
+                    f", although it had {did} {higher.offset}, and no lower commit can have "
+                    "replaced that"
+                )
+                return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
+    return None
+
+
+_LOST: Final = "lost-commit", "acknowledged a commit of offset"
+_WENT_BACK: Final = "nonmonotonic-commit", "already listed offset"
+
+
+def _is_before(old: Op, new: Op) -> bool:
+    return isinstance(old.outcome, Ok) and _node(old) == _node(new) and precedes(old, new)
+
+
+def _listing(log: _Log, op: Op, offset: object) -> str:
+    who = op.node or f"the node of process {op.process}"
+    return f"{who} listed {offset} as the committed offset of log {describe_key(log.key)}"
+
+
+# --------------------------------------------------------------------------------------
+# Find dependency cycles among transactions that send and poll messages.
+#
+# A cycle of write-write dependencies alone is Adya's G0; any other is G1c.
+
+
+@dataclass(frozen=True, slots=True)
+class Flow:
+    """A dependency: ``earlier`` must come before ``later``.
+
+    ``why`` gives the reason: "process 2 polled 3 from x, sent by process 1".
+    """
+
+    earlier: Op
+    later: Op
+    kind: Literal["ww", "wr"]
+    key: str
+    why: str
+
+
+def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
+    """Yield an anomaly with a short cycle for each group of mutually dependent transactions.
+
+    If a group has cycles of write-write dependencies alone (G0), its other cycles are not reported.
+    """
+    edges = list(flows)
+    writes = [_cycle(group) for group in _groups([flow for flow in edges if flow.kind == "ww"])]
+    yield from map(_anomaly, writes)
+    covered = {flow.earlier.index for way in writes for flow in way}
+    for group in _groups(edges):
+        if covered.isdisjoint(flow.earlier.index for flow in group):
+            yield _anomaly(_cycle(group))
+
+
+def _groups(flows: Sequence[Flow]) -> Iterable[Sequence[Flow]]:
+    """Return the dependency edges that lie on cycles, grouped by strongly connected component."""
+    numbers: dict[int, int] = {}
+    for flow in flows:
+        for op in (flow.earlier, flow.later):
+            numbers.setdefault(op.index, len(numbers))
+    source = np.array([numbers[flow.earlier.index] for flow in flows], dtype=np.int32)
+    target = np.array([numbers[flow.later.index] for flow in flows], dtype=np.int32)
+    component = components(len(numbers), source, target)[1]
+    groups: dict[int, list[Flow]] = {}
+    for at in np.flatnonzero(component[source] == component[target]).tolist():
+        groups.setdefault(int(component[source[at]]), []).append(flows[at])
+    return groups.values()
+
+
+def _cycle(flows: Sequence[Flow]) -> Sequence[Flow]:
+    """Return a shortest cycle through the edge ``flows[0]`` of a strongly connected graph."""
+    leaving: dict[int, list[Flow]] = {}
+    for flow in flows:
+        leaving.setdefault(flow.earlier.index, []).append(flow)
+    start, first = flows[0].earlier.index, flows[0]
+    into = {first.later.index: first}
+    queue = deque(into)
+    while start not in into:
+        for flow in leaving[queue.popleft()]:
+            if flow.later.index not in into:
+                into[flow.later.index] = flow
+                queue.append(flow.later.index)
+    way = [into[start]]
+    while way[-1] is not first:
+        way.append(into[way[-1].earlier.index])
+    return way[::-1]
+
+
+def _anomaly(way: Sequence[Flow]) -> Anomaly:
+    kind = "G0" if all(flow.kind == "ww" for flow in way) else "G1c"
+    return Anomaly(
+        kind=kind,
+        source="Adya 1999, applied to logs",
+        evidence=tuple(sorted({flow.earlier.index for flow in way})),
+        explanation=f"{len(way)} transactions form a cycle, in which each must precede the next: "
+        + "; ".join(flow.why for flow in way[:3]),
+        details=tuple(describe_op(flow.earlier)[:200] for flow in way),
+        cycle=tuple(
+            Dependency(
+                earlier=flow.earlier.index,
+                later=flow.later.index,
+                kind=flow.kind,
+                key=describe_key(flow.key),
+                why=flow.why,
+            )
+            for flow in way
+        ),
+    )

@@ -1,0 +1,115 @@
+"""Check what even the weakest isolation presumes: own writes are seen, and writes are shared."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.by_workload.answers import anomaly, elements_of
+from hearsay.checker.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write
+from hearsay.histories.ending import steps_of, values_read
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.op import Op
+
+
+@dataclass(frozen=True, slots=True)
+class OwnWritesChecker:
+    """Check that no read is older than a write of its own transaction, if values never recur.
+
+    A list must have the appended elements.  A register must not be empty, nor hold a value that the
+    transaction saw or wrote before its write.  Another value may be a newer one of somebody else.
+    """
+
+    name: str = "own-writes"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        return conclude([each for op in history.ops for each in _missed(op)], answers_in(history))
+
+
+def _missed(op: Op) -> Iterator[Anomaly]:
+    if not isinstance(op.call, Txn) or not isinstance(op.outcome, Ok):
+        return
+    answers = iter(op.outcome.values)
+    appended = defaultdict[str, list[Value]](list)
+    known = defaultdict[str, list[Value]](lambda: [None])
+    written: dict[str, tuple[Value, list[Value]]] = {}  # The last write, and what it replaced.
+    for step in op.call.micro:
+        match step:
+            case Append(key=key, element=element):
+                appended[key].append(element)
+            case Write(key=key, value=value):
+                written[key] = value, [old for old in known[key] if old != value]
+                known[key].append(value)
+            case Read(key=key):
+                seen = next(answers)
+                known[key].append(seen)
+                own, replaced = written.get(key, (None, []))
+                missed = [each for each in appended[key] if each not in elements_of(seen)]
+                for unseen in [own] if seen in replaced else missed[:1]:
+                    yield anomaly(
+                        "own-write-missed",
+                        "Adya 1999",
+                        (op,),
+                        f"process {op.process} wrote {describe_value(unseen)} to"
+                        f" {describe_key(key)} and then read {describe_value(seen)} there, in the"
+                        " same transaction",
+                        [describe_op(op)],
+                    )
+            case _:
+                pass
+
+
+# --------------------------------------------------------------------------------------
+# Check that nodes share their writes at all, which weak isolation does not demand.
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationChecker:
+    """Check that some read saw a write that another node had taken, if values never recur.
+
+    Nodes that keep their writes to themselves are read-committed, and lose nothing that a final
+    read could show if each of them has written every key.  It is a violation if no read of the
+    run saw a foreign write, although a final read was made of a key that another node had written.
+    """
+
+    name: str = "replication"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        writers: dict[str, dict[Value, Op]] = {}
+        for op in history.ops:
+            for step in steps_of(op.call):
+                if isinstance(step, Write | Append):
+                    value = step.value if isinstance(step, Write) else step.element
+                    writers.setdefault(step.key, {})[value] = op
+        unshared = (
+            Anomaly(
+                "never-replicated",
+                f"no read ever saw a write that another node had taken: in the end {read.node}"
+                f" still lacks what {write.node} wrote to {describe_key(key)}",
+                ops=(write, read),
+                given="all other reads",
+            )
+            for read in history.ops
+            if read.invoked >= history.last_reads_from > 0
+            for key, _ in values_read(read)
+            for write in writers.get(key, {}).values()
+            if write.node != read.node and isinstance(write.outcome, Ok)
+        )
+        is_shared = any(_sees_foreign_write(op, writers) for op in history.ops)
+        first = None if is_shared else next(unshared, None)
+        return conclude([first] if first else [], answers_in(history))
+
+
+def _sees_foreign_write(op: Op, writers: dict[str, dict[Value, Op]]) -> bool:
+    if not isinstance(op.outcome, Ok):
+        return False
+    keys = (step.key for step in steps_of(op.call) if isinstance(step, Read))
+    return any(
+        writers.get(key, {}).get(element, op).node != op.node
+        for key, value in zip(keys, op.outcome.values, strict=False)
+        for element in elements_of(value)
+    )

@@ -1,0 +1,428 @@
+"""Find the messages of a run of the built-in cluster: derived from traces, or simulated again.
+
+Live nodes do not record messages, so the arrows are derived from what the traces prove: votes,
+entries pulled from a sync source, commit indices learned from the leader, and answers to clients.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final, TypeAlias
+
+from hearsay.histories.cluster.trace import (
+    Answered,
+    Appended,
+    Committed,
+    NodeEvent,
+    RoleChanged,
+    SourceChosen,
+    VoteTold,
+)
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER
+from hearsay.judging.messages import CLIENTS, Arrow, Messages, nearest
+from hearsay.lab.cluster.client_log import Attempt, answer_of
+from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.system_under_test.gossip_raft.core.describe import body
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    BETWEEN_NODES,
+    FROM_CLIENTS,
+    Message,
+    PulledEntries,
+    PullEntries,
+    PullMismatch,
+    PullSnapshot,
+    PullTooOld,
+    PutEntries,
+    ReadKeys,
+    RequestVote,
+    SnapshotChunk,
+    TimeoutNow,
+    TimeoutNowReply,
+    Vote,
+)
+from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
+from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
+
+Write: TypeAlias = tuple[str, int]
+"""The ID of a write: its client and sequence number. Nodes use it to detect retries."""
+
+
+_DERIVED: Final = (
+    "Nodes do not record messages, so the arrows are inferred from the nodes' traces. Each runs "
+    "from the earliest possible time of sending until the message had an effect."
+)
+
+_MET: Final = (
+    " Clients recorded their requests and replies. If a node did not record when it handled a "
+    "request, the diagram assumes the middle of the round trip."
+)
+
+
+def derive_messages(
+    traces: Mapping[str, Sequence[NodeEvent]],
+    history: History,
+    writes: Mapping[Write, int],
+    attempts: Mapping[int, Sequence[Attempt]],
+) -> Iterator[Arrow]:
+    """Yield the messages that can be inferred from the traces, and those that clients recorded.
+
+    Args:
+        traces: The events that each node recorded, on the clock of the history.
+        history: The whole run.
+        writes: Maps the ID of each write to the index of its operation.
+        attempts: The requests that clients sent for each operation, by its index; empty if they
+            were not recorded.
+
+    Cost: O(n log n) in events.
+    """
+    cluster = _Recorded(traces)
+    for node in sorted(traces):
+        yield from _votes(node, traces[node], cluster)
+        yield from _entries(node, traces[node], cluster)
+        yield from _commits(node, traces[node], cluster)
+        if not attempts:
+            yield from _answers(node, traces[node], cluster, history, writes)
+    yield from _exchanges(attempts, _acknowledged(traces, cluster, writes))
+
+
+def derived_messages(
+    traces: Mapping[str, Sequence[NodeEvent]],
+    history: History,
+    writes: Mapping[Write, int],
+    attempts: Mapping[int, Sequence[Attempt]],
+    moments: Sequence[int],
+) -> Messages:
+    """Infer messages from the traces; if too many, keep those nearest to the times ``moments``."""
+    remark = _DERIVED if traces else ""
+    if attempts:
+        remark += _MET
+    return nearest(derive_messages(traces, history, writes, attempts), moments, remark)
+
+
+class _Recorded:
+    """An index of when nodes campaigned, won elections, and appended and committed entries.
+
+    Attributes:
+        candidacies: The time at which a node became a candidate, by node and term.
+        victories: The time at which a node became leader, by node and term.
+        appended: The time at which a node appended an entry: by node, then by index and term.
+    """
+
+    def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
+        self.candidacies: dict[tuple[str, int], int] = {}
+        self.victories: dict[tuple[str, int], int] = {}
+        self.appended: dict[str, dict[tuple[int, int], int]] = {}
+        self._decided: list[tuple[int, int, str]] = []
+        for node in sorted(traces):
+            entries = self.appended.setdefault(node, {})
+            for event in traces[node]:
+                match event:
+                    case RoleChanged(role="candidate", term=term):
+                        self.candidacies.setdefault((node, term), event.at)
+                    case RoleChanged(role="leader", term=term):
+                        self.victories.setdefault((node, term), event.at)
+                    case Appended(index=index, term=term):
+                        entries[index, term] = event.at
+                    case Committed(index=index, leader_term=int()):
+                        self._decided.append((index, event.at, node))
+                    case _:
+                        pass
+        self._decided.sort()
+        self._indices = [index for index, _, _ in self._decided]
+
+    def decision(self, index: int) -> tuple[int, str] | None:
+        """Return when, and by which leader, the commit index was first set to exactly ``index``."""
+        place = bisect_right(self._indices, index) - 1
+        if place < 0 or self._indices[place] != index:
+            return None
+        first = bisect_left(self._indices, index)
+        return self._decided[first][1:]
+
+
+def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+    for event in events:
+        if not isinstance(event, VoteTold) or event.candidate == node:
+            continue
+        who = event.candidate, event.term
+        asked = cluster.candidacies.get(who)
+        if asked is not None and asked <= event.at:
+            yield Arrow(
+                departed=asked,
+                arrived=event.at,
+                source=event.candidate,
+                target=node,
+                kind="vote",
+                text=f"asks for a vote in term {event.term}",
+            )
+        won = cluster.victories.get(who)
+        yield Arrow(
+            departed=event.at,
+            arrived=won if won is not None and won >= event.at else None,
+            source=node,
+            target=event.candidate,
+            kind="vote",
+            text=f"votes for {event.candidate} in term {event.term}",
+        )
+
+
+def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+    """Yield a diagram arrow from the sync source to ``node`` for each batch of entries it pulled.
+
+    Traces do not say when a batch was sent. The arrow starts at the later of two times: when the
+    source appended the batch's last entry, and when ``node`` chose that source.
+    """
+    source: str | None = None
+    asked = 0
+    leads = False
+    batch: list[Appended] = []
+
+    def arrows() -> Iterator[Arrow]:
+        if not batch or source is None or leads:
+            return
+        last = batch[-1]
+        had = cluster.appended.get(source, {}).get((last.index, last.term))
+        if had is None or had > last.at:
+            return
+        what = (
+            f"entry {last.index}"
+            if len(batch) == 1
+            else f"entries {batch[0].index} to {last.index}"
+        )
+        yield Arrow(
+            departed=max(had, asked),
+            arrived=last.at,
+            source=source,
+            target=node,
+            kind="entries",
+            text=f"{what} of term {last.term}",
+        )
+
+    for event in events:
+        if batch and not (isinstance(event, Appended) and event.at == batch[0].at):
+            yield from arrows()
+            batch.clear()
+        match event:
+            case Appended():
+                batch.append(event)
+            case SourceChosen(source=source, at=asked):
+                pass
+            case RoleChanged(role=role):
+                leads = role == "leader"
+            case _:
+                pass
+    yield from arrows()
+
+
+def _commits(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+    for event in events:
+        if not isinstance(event, Committed) or event.leader_term is not None:
+            continue
+        decided = cluster.decision(event.index)
+        if decided is None or decided[0] > event.at or decided[1] == node:
+            continue
+        yield Arrow(
+            departed=decided[0],
+            arrived=event.at,
+            source=decided[1],
+            target=node,
+            kind="commit",
+            text=f"entries up to {event.index} are committed",
+        )
+
+
+def _answers(
+    node: str,
+    events: Sequence[NodeEvent],
+    cluster: _Recorded,
+    history: History,
+    writes: Mapping[Write, int],
+) -> Iterator[Arrow]:
+    for event in events:
+        if not isinstance(event, Answered):
+            continue
+        number = writes.get((event.client, event.sequence))
+        if number is None:
+            continue
+        op = history.ops[number]
+        entry = f"entry {event.index} of term {event.term}"
+        appended = cluster.appended[node].get((event.index, event.term))
+        if appended is not None and op.invoked <= appended:
+            yield Arrow(
+                departed=op.invoked,
+                arrived=appended,
+                source=CLIENTS,
+                target=node,
+                kind="client",
+                text=f"operation {number} is appended as {entry}",
+            )
+        is_answered = op.completed != FOREVER and op.completed >= event.at
+        yield Arrow(
+            departed=event.at,
+            arrived=op.completed if is_answered else None,
+            source=node,
+            target=CLIENTS,
+            kind="client",
+            text=f"answers operation {number} ({entry})",
+        )
+
+
+def _acknowledged(
+    traces: Mapping[str, Sequence[NodeEvent]], cluster: _Recorded, writes: Mapping[Write, int]
+) -> dict[tuple[int, str], tuple[int, int]]:
+    """Map ``(op index of a write, node)`` to when the node appended the write and answered it."""
+    found: dict[tuple[int, str], tuple[int, int]] = {}
+    for node in sorted(traces):
+        for event in traces[node]:
+            if isinstance(event, Answered):
+                op = writes.get((event.client, event.sequence))
+                appended = cluster.appended[node].get((event.index, event.term))
+                if op is not None and appended is not None:
+                    found[op, node] = appended, event.at
+    return found
+
+
+def _exchanges(
+    attempts: Mapping[int, Sequence[Attempt]],
+    acknowledged: Mapping[tuple[int, str], tuple[int, int]],
+) -> Iterator[Arrow]:
+    """Yield diagram arrows for each request that a client sent, and for its reply.
+
+    If no trace shows when the node handled a request, assume the middle of the round trip.
+    """
+    for op in sorted(attempts):
+        for attempt in attempts[op]:
+            sent, returned = attempt.departed, attempt.returned
+            middle = None if returned is None else (sent + returned) // 2
+            came, left = acknowledged.get((op, attempt.node), (middle, middle))
+            if returned is None or not (came and left and sent <= came <= left <= returned):
+                came = left = middle
+            yield Arrow(
+                departed=sent,
+                arrived=came,
+                source=CLIENTS,
+                target=attempt.node,
+                kind="client",
+                text=f"operation {op} of {attempt.client}",
+            )
+            if returned is not None and left is not None:
+                yield Arrow(
+                    departed=left,
+                    arrived=returned,
+                    source=attempt.node,
+                    target=CLIENTS,
+                    kind="client",
+                    text=f"reply to operation {op} of {attempt.client}: {attempt.answer}",
+                )
+
+
+# --------------------------------------------------------------------------------------
+# Repeat a simulated run to record its messages.
+
+AROUND_NS: Final = 2_000_000_000
+"""A message is recorded if sent within this time of a moment of interest, such as a violation."""
+
+_KIND_OF: Final[dict[type, str]] = {
+    **dict.fromkeys((PullEntries, PulledEntries, PullMismatch, PullTooOld), "entries"),
+    **dict.fromkeys((PullSnapshot, SnapshotChunk), "snapshot"),
+    **dict.fromkeys((RequestVote, Vote, TimeoutNow, TimeoutNowReply), "vote"),
+}
+
+
+@dataclass(slots=True)
+class _Letter:
+    message: Message
+    departed: int
+    arrived: int | None = None
+
+
+@dataclass(slots=True)
+class CapturedMessages:
+    """The messages that were sent near ``moments``, and all requests of clients in the run."""
+
+    moments: Sequence[int]
+    attempts: list[Attempt] = field(default_factory=list)
+    _letters: list[_Letter] = field(default_factory=list)
+    _under_way: dict[int, _Letter] = field(default_factory=dict)
+    _asked: dict[tuple[str, int], Attempt] = field(default_factory=dict)
+
+    def sent(self, message: Message, now: int) -> None:
+        if type(message.body) in {PutEntries, ReadKeys}:
+            attempt = Attempt(client=message.source, node=message.target, departed=now)
+            self.attempts.append(attempt)
+            self._asked[message.source, message.request] = attempt
+        if any(abs(now - moment) <= AROUND_NS for moment in self.moments):
+            letter = _Letter(message, now)
+            self._letters.append(letter)
+            # ``letter`` refers to the message, so Python cannot reuse its ``id()`` for another.
+            self._under_way[id(message)] = letter
+
+    def arrived(self, message: Message, now: int) -> None:
+        attempt = self._asked.get((message.target, message.request))
+        if attempt is not None and attempt.node == message.source and not attempt.answer:
+            attempt.answer, attempt.returned = answer_of(message), now
+        letter = self._under_way.get(id(message))
+        if letter is not None and letter.arrived is None:
+            letter.arrived = now
+
+    def arrows(self) -> list[Arrow]:
+        return [_arrow(letter) for letter in self._letters]
+
+
+class _CapturingNetwork(SimulatedNetwork):
+    """A simulated network that also tells ``captured`` which messages are sent and arrive."""
+
+    def __init__(
+        self,
+        *args: Any,
+        captured: CapturedMessages,
+        to_node: Callable[[Any], Deliver],
+        to_clients: Deliver,
+        **options: Any,
+    ) -> None:
+        self._captured = captured
+        super().__init__(
+            *args,
+            to_node=lambda node: self._listening(to_node(node)),
+            to_clients=self._listening(to_clients),
+            **options,
+        )
+
+    def send(self, message: Message) -> None:
+        self._captured.sent(message, self._scheduler.now)
+        super().send(message)
+
+    def _listening(self, deliver: Deliver) -> Deliver:
+        def arrive(message: Message) -> None:
+            self._captured.arrived(message, self._scheduler.now)
+            deliver(message)
+
+        return arrive
+
+
+def capture(plan: Plan, moments: Sequence[int]) -> tuple[Simulated, CapturedMessages]:
+    """Simulate ``plan``, recording the messages sent near ``moments``; the run is unaffected."""
+    captured = CapturedMessages(moments)
+    network = partial(_CapturingNetwork, captured=captured)
+    return simulate(plan, make_network=network), captured
+
+
+def _arrow(letter: _Letter) -> Arrow:
+    message = letter.message
+    kind = _KIND_OF.get(type(message.body))
+    if kind is None:
+        kind = "gossip" if type(message.body) in BETWEEN_NODES else "client"
+    asks = type(message.body) in FROM_CLIENTS
+    who = f"{message.source}: " if asks else f"to {message.target}: " if kind == "client" else ""
+    term = f" (term {message.term})" if kind != "client" else ""
+    return Arrow(
+        departed=letter.departed,
+        arrived=letter.arrived,
+        source=CLIENTS if asks else message.source,
+        target=message.target if asks or kind != "client" else CLIENTS,
+        kind=kind,
+        text=f"{who}{body(message.body)}{term}",
+    )

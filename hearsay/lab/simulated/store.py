@@ -1,0 +1,76 @@
+"""Judge a simulated run, and store it with the same files as a live run."""
+
+from __future__ import annotations
+
+from hearsay.base.files import writing
+from hearsay.base.wall_clock import deadline_after
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Valid, combine
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.journal import JournalWriter, write_trace
+from hearsay.lab.simulated.run import Simulated
+from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.nemesis import schedule as schedules
+from hearsay.runs.provenance import record_of
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory, RunStore, seal
+
+
+def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDirectory:
+    """Write a finished run to a new directory in ``store``.
+
+    Raises:
+        EnvironmentFailure: A file cannot be written.
+        UnwritableHistory: The journal cannot be written.
+    """
+    run = store.create(record)
+    opening, *rest = simulated.events
+    assert isinstance(opening, Opened)
+    with JournalWriter(run.journal, opening) as journal:
+        for event in rest:
+            journal.write(event)
+    with writing(run.path):
+        run.schedule.write_bytes(schedules.encode(simulated.plan.schedule))
+        for node, events in simulated.traces.items():
+            (run.nodes / node).mkdir()
+            write_trace(run.nodes / node / "trace.jsonl", events)
+    seal(run)
+    return run
+
+
+# --------------------------------------------------------------------------------------
+# Judge a simulated run, and store it unless it is valid.
+
+
+def run_and_judge_simulated(
+    store: RunStore,
+    simulated: Simulated,
+    command: str,
+    *,
+    check_seconds: float,
+    keep_valid: bool = False,
+    arguments: tuple[str, ...] = (),
+    campaign: str = "",
+) -> JudgedRun:
+    """Judge a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
+    plan = simulated.plan
+    verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
+    if isinstance(combine(verdicts.values()), Valid) and not keep_valid:
+        return JudgedRun(
+            options=plan.options,
+            command=command,
+            verdicts=verdicts,
+            history=simulated.history(),
+            events=simulated.events,
+        )
+    record = record_of(
+        plan.options,
+        command,
+        arguments,
+        0,
+        world=plan.world,
+        script=plan.script,
+        campaign=campaign,
+    )
+    run = write_run(store, record, simulated)
+    return judge_run(store, run, Budget(deadline=deadline_after(check_seconds)))

@@ -1,0 +1,163 @@
+"""What faults impose on nodes, as data, and the evidence of their effect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final, Literal, TypeAlias
+
+from msgspec import Struct
+
+from hearsay.base.errors import WrongField
+from hearsay.base.names import Nanos
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Link:
+    """Everything that travels from ``source`` to ``target``: both requests and replies.
+
+    ``CLIENTS`` stands for all clients together.
+    """
+
+    source: str
+    target: str
+
+
+CLIENTS = "clients"
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """The observed effect of a fault on the system.
+
+    For example, ``Evidence("failed 12 writes", effect=True)``.  A fault whose ``effect`` is false
+    does not count as tested.
+
+    Attributes:
+        words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
+        effect: True if the fault took effect on the system; ``None`` if that is unknown.
+    """
+
+    words: str = ""
+    effect: bool | None = None
+
+
+UNMET: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
+"""The ``Evidence`` for a link condition that never affected any traffic."""
+
+
+def together(parts: Iterable[Evidence]) -> Evidence:
+    """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
+    found = tuple(parts)
+    effects = [part.effect for part in found]
+    known = True in effects or (effects and None not in effects)
+    # Parts that say the same are mentioned once.
+    words = "; ".join(dict.fromkeys(part.words for part in found if part.words))
+    return Evidence(words, True in effects if known else None)
+
+
+Tearing: TypeAlias = bool | Literal["prefix", "sectors"]
+"""How much of a file's unsynced data survive a power loss.
+
+With ``False``, none; with "prefix", the first part; with "sectors", any of them; and with ``True``,
+a part of a kind that the system chooses at random.
+"""
+
+
+Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate", "restore"]
+
+
+class Moment(Enum):
+    """A kind of crash point: a step of a node, such as a write, at which it can be killed.
+
+    The first four are steps of a simulated node.  In a live run, Hearsay finds ``ANY`` and the rest
+    among a node's system calls.
+    """
+
+    ANY = "any"
+    PERSIST = "persist"
+    PERSISTED = "persisted"
+    """Crash after a write has reached the disk, but before the node learns that it has."""
+    SEND = "send"
+    BEFORE_WRITE = "before-write"
+    AFTER_WRITE = "after-write"
+    BEFORE_SYNC = "before-sync"
+    AFTER_SYNC = "after-sync"
+    BEFORE_RENAME = "before-rename"
+    AFTER_RENAME = "after-rename"
+
+
+STEPS: Final = (Moment.ANY, Moment.PERSIST, Moment.PERSISTED, Moment.SEND)
+CALLS: Final = (Moment.ANY, *(moment for moment in Moment if moment not in STEPS))
+
+
+# --------------------------------------------------------------------------------------
+# The conditions that a fault can impose on one machine's clock or disk, as data.
+#
+# A condition is imposed and lifted again. Several may be active at the same time, and their effects
+# combine. In a live run a clock that jumps is the wall clock. A simulated node has only a monotonic
+# clock, which jumps forward, and stands still instead of going back.
+
+
+class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
+    """A clock that was set forward by ``offset_ns`` once, or back if that is negative.
+
+    When the condition is lifted, the clock continues from the time it shows.
+    """
+
+    offset_ns: int
+
+
+class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
+    """A clock that is ahead by ``offset_ns``, or behind if negative, until this is lifted."""
+
+    offset_ns: int
+
+
+class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
+    """A clock that runs too fast by ``ppm`` parts per million, or too slow if that is negative."""
+
+    ppm: int
+
+    def __post_init__(self) -> None:
+        if not -500_000 <= self.ppm <= 1_000_000:
+            raise WrongField("ppm", f"{self.ppm} is not in -500000..1000000")
+
+
+class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
+    """A clock that jumps ``offset_ns`` ahead and back again, switching every ``period_ns``."""
+
+    offset_ns: Nanos
+    period_ns: Nanos
+
+    def __post_init__(self) -> None:
+        for name in ("offset_ns", "period_ns"):
+            if getattr(self, name) <= 0:
+                raise WrongField(name, f"{getattr(self, name)} is not positive")
+
+
+class Full(Struct, frozen=True, tag_field="condition", tag="full"):
+    """A full disk: a node can write only as many bytes as it frees."""
+
+
+class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync"):
+    """A disk on which every sync takes ``latency_ns`` longer."""
+
+    latency_ns: Nanos
+
+    def __post_init__(self) -> None:
+        if self.latency_ns <= 0:
+            raise WrongField("latency_ns", f"{self.latency_ns} is not positive")
+
+
+class ReadOnly(Struct, frozen=True, tag_field="condition", tag="read-only"):
+    """A disk on which every write fails."""
+
+
+class FailingSync(Struct, frozen=True, tag_field="condition", tag="failing-sync"):
+    """A disk whose next sync fails; the data may or may not be there afterwards."""
+
+
+ClockCondition: TypeAlias = Bumped | Skewed | Drifting | Strobing
+DiskCondition: TypeAlias = Full | SlowToSync | ReadOnly | FailingSync

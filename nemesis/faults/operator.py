@@ -1,0 +1,99 @@
+"""The faults that are methods of a system: changes of membership or leader, and its own."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from hearsay.base.names import NodeId
+from hearsay.nemesis.conditions import Evidence, together
+from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.target import describe_target
+
+
+class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):
+    """A fault that removes the target's nodes from the cluster, one after the other.
+
+    Their processes keep running.  The fault is undone by readmitting them.
+    """
+
+    needs = (Capability.MEMBERSHIP,)
+    nodes_min = 2
+    hits_stopped = True
+    removes = True
+
+    def describe(self) -> str:
+        return f"remove {describe_target(self.target)} from the cluster"
+
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.members.remove(node)
+
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
+
+
+class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
+    """A fault that replaces each targeted node by an empty one, one node after the other.
+
+    Each node is removed from the cluster, its process is ended, and its data is deleted. Undoing
+    the fault starts the node with an empty disk and adds it to the cluster again.
+    """
+
+    needs = (Capability.MEMBERSHIP, Capability.DAMAGE, Capability.KILL)
+    nodes_min = 2
+    silences = True
+    removes = True
+    damages = True
+
+    def describe(self) -> str:
+        return f"replace {describe_target(self.target)}"
+
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return together((await parts.members.remove(node), await parts.disks.lose_disk(node)))
+
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        await parts.nodes.start(*nodes)
+        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
+
+
+class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
+    """A fault that hands leadership to the target.  There is nothing to undo."""
+
+    needs = (Capability.TRANSFER,)
+    nodes_min = 2
+    hits_stopped = True
+
+    def describe(self) -> str:
+        return f"hand leadership to {describe_target(self.target)}"
+
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        return await parts.members.transfer(node)
+
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        del nodes, parts
+        return Evidence()
+
+
+MembershipFault: TypeAlias = RemoveNode | ReplaceNode | TransferLeadership
+
+
+# --------------------------------------------------------------------------------------
+# The faults that a system defines itself, as methods with ``@fault``.
+
+
+class Custom(NodeFault, frozen=True, tag="custom"):
+    """A fault of the system's own.  A schedule holds only its name, and none of its code."""
+
+    name: str
+
+    def describe(self) -> str:
+        return f"{self.name} on {describe_target(self.target)}"
+
+    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+        assert parts.own is not None, "the catalogue refuses it otherwise"
+        return await parts.own.begin_fault(self.name, node)
+
+    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+        assert parts.own is not None
+        return await parts.own.end_fault(self.name, nodes)
