@@ -1,4 +1,4 @@
-"""Check that a run did enough for a verdict to mean something: calls, and faults that took effect."""
+"""Check that a run did enough for a verdict to mean something: in calls, and in faults."""
 
 from __future__ import annotations
 

@@ -53,14 +53,7 @@ EXEMPT = {
         "system_under_test/databases/pysyncobj.py",
         "time.sleep",
     ): "it has only what a user's file has",
-    (
-        "system_under_test/user_code/client_processes.py",
-        "pickle.loads",
-    ): "it comes from a fork of this process",
-    (
-        "system_under_test/user_code/client_processes.py",
-        "pickle.loads",
-    ): "it comes from the parent process",
+    ("system_under_test/user_code/client_processes.py", "pickle.loads"): "it comes from our forks",
 }
 # Files in these folders are self-contained, like a user's, so they may repeat class names.
 MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "examples/", "system_under_test/databases/")

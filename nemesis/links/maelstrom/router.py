@@ -1,4 +1,4 @@
-"""The router, which delivers each message after latency and the faults of links; and its services."""
+"""The router, which delivers messages after latency and the faults of links, and its services."""
 
 from __future__ import annotations
 

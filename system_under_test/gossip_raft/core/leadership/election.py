@@ -1,4 +1,4 @@
-"""Win leadership in an election, and keep it while a majority answers."""
+"""Elections (Raft 5.2; Ongaro 2014, 9.6), and keeping leadership while a majority answers."""
 
 from __future__ import annotations
 
