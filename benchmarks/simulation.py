@@ -19,6 +19,7 @@ from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
@@ -48,7 +49,9 @@ def plan_of(nodes: int, seed: int, rate_hz: float) -> Plan:
         concurrency=CONCURRENCY,
         rate_hz=rate_hz,
     )
-    return Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=nodes))
+    return Plan(
+        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=nodes)
+    )
 
 
 def measure(plan: Plan) -> Measured:

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from difflib import get_close_matches
+from functools import cache
 from itertools import count
 from typing import Any, Final
 
@@ -52,13 +53,17 @@ def require_complete(system: System) -> None:
 
 def _check_names(system: System) -> None:
     """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
+    written = frozenset(name for _, name in _own_names(system))
     for owner, name in _own_names(system):
-        where, base = f"{owner.__name__}.{name} ({_place(owner, name)})", MEMBERS.get(name)
-        if base is None:
-            if (advice := _advice(system, name)) and not _is_used(owner, name):
-                raise ValueError(f"{where} would be ignored; {advice}")
-        elif not isinstance(system, base) and name not in options_of(system):
-            raise ValueError(f"{where} would be ignored; inherit from hearsay.{base.__name__}")
+        if (base := MEMBERS.get(name)) is None:
+            advice = _advice(name, written)
+            is_wrong = advice is not None and not _is_used(owner, name)
+        else:
+            advice = f"inherit from hearsay.{base.__name__}"
+            is_wrong = not isinstance(system, base) and name not in options_of(system)
+        if is_wrong:
+            where = f"{owner.__name__}.{name} ({_place(owner, name)})"
+            raise ValueError(f"{where} would be ignored; {advice}")
 
 
 def _own_names(system: System) -> Iterator[tuple[type, str]]:
@@ -69,9 +74,9 @@ def _own_names(system: System) -> Iterator[tuple[type, str]]:
                 yield owner, name
 
 
-def _advice(system: System, name: str) -> str | None:
-    """Return what to write in place of ``name``, if it resembles a member that ``system`` lacks."""
-    written = {each for _, each in _own_names(system)}
+@cache  # A campaign checks its system for every run that it plans.
+def _advice(name: str, written: frozenset[str]) -> str | None:
+    """Return what to write for ``name``, if it resembles a member that is not ``written``."""
     known = [*OLD_MEMBERS, *(member for member in MEMBERS if member not in written)]
     for meant in get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85):
         return OLD_MEMBERS.get(meant, f"did you mean {meant}?")
@@ -146,8 +151,8 @@ def options_of(system: System) -> dict[str, Any]:
         raise BadInput(f"--system: {error.problem}") from error
 
 
-def with_settings(system: System, settings: Mapping[str, str]) -> System:
-    """Return a copy of ``system`` with ``settings`` applied to its options.
+def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -> System:
+    """Return a copy of ``system`` with ``settings`` applied; errors name ``flag`` or ``--set``.
 
     Raises:
         BadInput: It has no such option, or the option cannot have that value.
@@ -163,7 +168,7 @@ def with_settings(system: System, settings: Mapping[str, str]) -> System:
         try:
             system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
         except BadOption as error:
-            raise BadInput(f"--set {name}: {error.problem}") from error
+            raise BadInput(f"{flag or f'--set {name}'}: {error.problem}") from error
     return system
 
 

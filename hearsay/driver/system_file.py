@@ -38,7 +38,7 @@ from hearsay.runs.resolve import (
     stock_name,
     workloads_of,
 )
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.definition import (
     NETWORKS,
     nodes_by_role,
@@ -98,6 +98,8 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     name = OPTIONS["system"].default if name == "none" else name
     system = with_settings(load_system(name), settings_in(chosen))
     require_complete(system)
+    if name == BUILT_IN:  # Its simulator and its diagnoses read these two among the run's options.
+        chosen |= {flag: it for flag, it in settings_in(chosen).items() if flag in ("bug", "reads")}
     wanted = chosen.pop("workload", None) or chosen.pop("workloads", None)
     workload = _workload_for(system, wanted)
     if isinstance(workload, Workload):
@@ -184,7 +186,7 @@ def _system_for(options: RunOptions) -> System:
             raise BadInput(
                 f"{flag}: works only with the built-in cluster, not with {options.system}"
             )
-        system = system if value is None else with_settings(system, {name: str(value)})
+        system = system if value is None else with_settings(system, {name: str(value)}, flag)
     system = on_network(system, options.network)
     if system.network == "hosts" and overrides(system, "address"):
         raise BadInput(

@@ -29,7 +29,9 @@ ON_LINKS = [
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
     world = WorldOptions(nodes=options.nodes)
-    simulated = simulate(Plan(options=options, schedule=plan_faults(options), world=world))
+    simulated = simulate(
+        Plan(options=options, schedule=plan_faults(options, SIMULATED), world=world)
+    )
     began = [event for event in simulated.events if isinstance(event, FaultBegan)]
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]
     assert len(began) == len(ended) >= 2

@@ -15,7 +15,7 @@ from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from tests.checker.oracle import is_linearizable
-from tests.histories.strategies import KINDS, calls, histories, linearizable_histories, outcomes
+from tests.history_strategies import KINDS, calls, histories, linearizable_histories, outcomes
 from tests.ops import print_history
 
 MODEL = CasRegister()

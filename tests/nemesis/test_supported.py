@@ -162,13 +162,13 @@ def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
 )
 def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: str) -> None:
     members: dict[str, Any] = {name: fault(target=target)(lambda *_: None)}
-    with pytest.raises(BadInput, match=rf"test_abilities\.py:\d+.*{said}"):
+    with pytest.raises(BadInput, match=rf"test_supported\.py:\d+.*{said}"):
         catalogue_of(system(command=method, **members))
 
 
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
-    assert catalogue.suffered().keys() == SIMULATED.suffered().keys() > {"gossip-cut", "pull-cut"}
+    assert catalogue.suffered().keys() == SIMULATED.kinds.keys() > {"gossip-cut", "pull-cut"}
     assert list(catalogue.left_out(node_names(5))) == ["only on request"]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 

@@ -111,7 +111,7 @@ class Unreplicated(Base):
 
 
 def test_a_method_of_an_optional_base_is_refused_without_it() -> None:
-    said = r"Unreplicated.status \(.*test_file.py:\d+\) .* inherit from hearsay.Replicated"
+    said = r"Unreplicated.status \(.*test_definition.py:\d+\) .* inherit from hearsay.Replicated"
     with pytest.raises(BadInput, match=said):
         prepared(Unreplicated())
 

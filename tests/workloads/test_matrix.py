@@ -108,7 +108,7 @@ def plan_of(
         workload_options=options or {},
     )
     check_options(run_options)
-    schedule = plan_faults(run_options, leader_first=False)
+    schedule = plan_faults(run_options, SIMULATED, leader_first=False)
     return Plan(options=run_options, schedule=schedule, world=WorldOptions(nodes=run_options.nodes))
 
 

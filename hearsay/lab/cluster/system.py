@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, Self
+from typing import Final, Literal, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
@@ -107,12 +107,12 @@ class GossipRaft(Replicated, Reconfigurable):
     pull_cut = PULL_CUT
 
     bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
-    reads: Consistency = option(Consistency.LINEARIZABLE, "how reads are served; --reads sets it")
-    retries: Retries = option(Retries.NONE, "which requests clients send again")
+    reads: Literal["linearizable", "local", "lease"] = "linearizable"
+    retries: Literal["none", "exactly-once"] = "none"
 
     def for_run(self, options: RunOptions) -> Self:
         self._options = options
-        self._policy = replace(policy_of(clients_of(options)), retries=self.retries)
+        self._policy = replace(policy_of(clients_of(options)), retries=Retries(self.retries))
         self._connections: Connections | None = None
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
@@ -169,7 +169,7 @@ class GossipRaft(Replicated, Reconfigurable):
             witness=self._client_log.record_attempt,
             redirects=self._redirects,
         )
-        return SessionClient(session, node.workload, self.reads)
+        return SessionClient(session, node.workload, Consistency(self.reads))
 
     # --- observation -----------------------------------------------------------
 

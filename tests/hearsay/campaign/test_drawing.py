@@ -298,7 +298,7 @@ def test_a_missing_server_is_told_once_and_leaves_nothing_to_resume(tmp_path: Pa
 def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     system = (
         "--system",
-        str(ROOT / "tests/sets_on_disk.py"),
+        str(ROOT / "tests/system_under_test/sets_on_disk.py"),
         "--set",
         "syncs=no",
     )

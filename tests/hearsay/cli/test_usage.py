@@ -177,10 +177,10 @@ def test_a_kind_of_fault_says_what_it_stands_for() -> None:
 
 
 @pytest.mark.parametrize(
-    "command", ["faults", "run --faults", "simulate --seeds 1 --faults", "runs --fault"]
+    "command", ["list faults", "run --faults", "simulate --seeds 1 --faults", "runs --fault"]
 )
 def test_an_old_name_of_a_fault_gets_the_new_one(tmp_path: Path, command: str) -> None:
-    store = () if command == "faults" else ("--store", tmp_path)
+    store = () if command == "list faults" else ("--store", tmp_path)
     done = hearsay_here(*command.split(), "crash-loop", *store)
     assert done.returncode == 2, done
     assert "'crash-loop' is now written kill:loop" in done.stderr

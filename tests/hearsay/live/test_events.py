@@ -12,7 +12,7 @@ import hearsay
 from hearsay import Node
 from hearsay.base.errors import BadInput
 from hearsay.live.events import FileChanges
-from tests.sets_on_disk import SetsOnDisk
+from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 SERVER = """
 import json, os, signal, socketserver, sys

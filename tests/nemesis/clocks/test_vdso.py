@@ -43,7 +43,7 @@ def image(code: bytes, gap: bytes = b"\xcc", *, loaded: int = 0x800, time: str =
 def test_stub_is_made_from_its_source(tmp_path: Path) -> None:
     if not (assembler := shutil.which("as")) or os.uname().machine != "x86_64":
         pytest.skip("there is no assembler for x86-64 (apt install binutils)")
-    source = Path(leased_time.__file__).with_suffix(".s")
+    source = Path(leased_time.__file__).with_name("vdso.s")
     subprocess.run([assembler, "-o", tmp_path / "stub.o", source], check=True)
     made = (tmp_path / "stub.o").read_bytes()
     _, start, end = sections(made)[b".text"]

@@ -40,7 +40,7 @@ from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 
-SYSTEM = ROOT / "tests" / "sets_on_disk.py"
+SYSTEM = ROOT / "tests" / "system_under_test" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
 
 

@@ -160,7 +160,10 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
             assert [each.name for each in both] == ["n0", "n1"]
             assert node in both
             (other,) = (each for each in both if each.name != node.name)
-            assert f"{other.host}:{other.port()}" == node.peers[other.name]
+            assert f"{other.host}:{other.port()}" in (
+                node.peers[other.name],
+                node.address_of(other.name),
+            )
             assert other.port() != system.nodes[other.name].port()
 
 

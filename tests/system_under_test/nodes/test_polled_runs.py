@@ -10,7 +10,7 @@ import hearsay
 from hearsay import LogEntry, Node, Replicated, Status
 from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.journal import read_polls
-from tests.sets_on_disk import SetsOnDisk
+from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 

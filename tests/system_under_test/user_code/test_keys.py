@@ -9,7 +9,7 @@ from hypothesis import given
 
 from hearsay.histories.call import Call
 from hearsay.system_under_test.user_code.client import with_prefix
-from tests.histories.strategies import any_calls
+from tests.history_strategies import any_calls
 
 PREFIX = "run-"
 

@@ -16,6 +16,7 @@ from hearsay.checker.verdict import Valid
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
+from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.shrinking.regression import (
     encode,
     pytest_file,
@@ -69,7 +70,7 @@ def planted() -> Simulated:
         first_ns=2 * SECOND, duration_min_ns=1_300 * MS, duration_max_ns=1_500 * MS,
         recovery_ns=300 * MS, interval_ns=1_900 * MS, tail_ns=SECOND,
     )  # fmt: skip
-    schedule = plan_faults(options, pace=pace)
+    schedule = plan_faults(options, SIMULATED, pace=pace)
     return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=5)))
 
 
@@ -101,7 +102,9 @@ def written_down() -> Plan:
 
 def with_final_reads(options: RunOptions) -> Plan:
     """Return a plan like that of a live run: a script, and then the workload's final reads."""
-    drawn = Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=3))
+    drawn = Plan(
+        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=3)
+    )
     listed = scripts(drawn, script_of(simulate(drawn).events, options.concurrency))
     return next(plan for plan in listed if plan.script and plan.script.final_reads)
 
@@ -139,7 +142,9 @@ def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -
     waiting = [replace(first, fault=Pause(There()), when=when) for when in triggers]
     waiting[0] = replace(waiting[0], fault=Isolate(There()), duration_ns=Nanos(MS))
     options = RunOptions(seed=1, time_s=5.0, rate_hz=5.0)
-    plan = Plan(options=options, schedule=plan_faults(options), world=WorldOptions(nodes=3))
+    plan = Plan(
+        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=3)
+    )
     events = simulate(with_faults(plan, (first, *waiting))).events
     began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
     assert began[1].nodes != began[0].nodes == began[2].nodes

@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
 from hearsay.workloads.catalogue import all_checkers, workload
-from tests.histories.strategies import calls
+from tests.history_strategies import calls
 from tests.system_under_test.gossip_raft.watched import done
 
 WORKERS: Final = 3

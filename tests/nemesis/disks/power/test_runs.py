@@ -22,8 +22,8 @@ from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in
 from tests.nemesis.disks.test_damage import ELEMENTS, SYSTEM, Watched, sets
 from tests.processes import ROOT
-from tests.sets_on_disk import system as on_disk
 from tests.system_under_test.gossip_raft.runtime.disk.test_storage import Opened
+from tests.system_under_test.sets_on_disk import system as on_disk
 
 OUTAGE = LosePower(All())
 

@@ -1,6 +1,6 @@
 """A server that keeps sets in a log file; options switch its checksums and syncs on or off.
 
-    hearsay run --system tests/sets_on_disk.py --workload set-full --nodes 1 \\
+    hearsay run --system tests/system_under_test/sets_on_disk.py --workload set-full --nodes 1 \\
         --set checksums=no --faults damage:flip-bit
 
 Run as a program, it is the server; Hearsay imports it as the system.
