@@ -19,7 +19,7 @@ Scalar: TypeAlias = bool | int | float | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
 """The usual values, which msgspec decodes by itself.
 
-Any result of ``values.freeze`` may stand in their place; ``json_values`` decodes those.
+Any result of ``values.freeze`` may stand in their place; ``values`` decodes those.
 """
 
 UNTOLD: Final[Value] = ("untold",)

@@ -1,7 +1,7 @@
 """Make the clocks of any program wrong, by patching the vDSO of each process.
 
 Every program sets up its thread-local storage with ``arch_prctl`` right after ``exec``, before it
-has a second thread.  The supervisor traps that call, and the stub of ``vdso.py`` is written into
+has a second thread.  The supervisor traps that call, and the stub of ``vdso.s`` is written into
 the process.  The stub computes the time from a *lease*, and asks for the next one when that has run
 out.  Hence:
 
@@ -10,7 +10,7 @@ out.  Hence:
    has ended. So a monotonic clock neither goes back nor jumps.
 3. Each request for a lease proves that the node has read its clock.
 
-The kernel goes on in true time; ``deadlines.py`` makes up for that.
+The kernel goes on in true time; ``clocks.Deadlines`` makes up for that.
 """
 
 from __future__ import annotations

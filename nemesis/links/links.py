@@ -151,15 +151,17 @@ class _Firewall:
         async with self._lock:
             wanted = {link for rule in self._rules if rule.cuts_now for link in rule.links}
             nodes = {node.name: node for node in self._nodes()}
+            method = "heal"
             try:
                 if self._severed - wanted:
-                    await self._guarded.order("heal")
+                    await self._guarded.order(method)
                     self._severed.clear()
+                method = "cut"
                 for link in sorted(wanted - self._severed):
                     self._severed.add(link)  # Beforehand: a cut that fails may be half done.
-                    await self._guarded.order("cut", nodes[link.source], nodes[link.target])
+                    await self._guarded.order(method, nodes[link.source], nodes[link.target])
             except UserCodeFailed as error:
-                self._guarded.blame_fault(str(error).removeprefix("--system: "))
+                self._guarded.blame_fault(f"{method}(): {error.__cause__}")
 
 
 class _Bypasses:

@@ -79,7 +79,7 @@ class SystemCall:
     """A system call that waits for the supervisor's decision.
 
     Attributes:
-        name: As in ``numbers.py``.
+        name: As in ``hand_over.py``.
         thread: The ID of the calling thread; ``/proc/<thread>`` describes it and its process.
         arguments: Six unsigned numbers of 64 bits.
         stops: A handler sets this to have the process stopped (SIGSTOP) as the call returns.

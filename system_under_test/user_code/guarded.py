@@ -156,9 +156,9 @@ class GuardedSystem:
     async def teardown(self, nodes: Sequence[Node]) -> None:
         """Call the user's ``System.teardown``; if it fails, record that with ``blame``."""
         try:
-            await self._must(self.system.teardown, nodes, seconds=SETUP_MAX_S)
-        except UserCodeFailed as error:
-            self.blame(str(error).removeprefix("--system: "))
+            await self._within(SETUP_MAX_S, self.system.teardown, nodes)
+        except Raised as error:
+            self.blame(f"teardown(): {error}")
 
     async def order(self, name: str, *nodes: Node) -> None:
         """Call the user's ``kill``, ``pause``, ``resume``, ``cut`` or ``heal``.

@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
-from tests.system_under_test.gossip_raft import describe
+from tests.directed import describe
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (

@@ -78,6 +78,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.directed import describe
 from tests.directed.actor import CHATTER, Actor
 from tests.directed.claims import broken_claim
 from tests.directed.commands import (
@@ -88,7 +89,6 @@ from tests.directed.transcript import (
     Stanza,
     TranscriptError,
 )
-from tests.system_under_test.gossip_raft import describe
 
 DELIVERIES_MAX: Final = 2_000
 """After this many deliveries, ``stabilize`` assumes that the messages will never stop."""

@@ -16,6 +16,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
 from hearsay.system_under_test.gossip_raft.core.state import Role
+from tests.directed import describe
 from tests.directed.actor import Actor
 from tests.directed.judging import JudgedWorld, findings
 from tests.explore.census import CensusNode
@@ -23,7 +24,6 @@ from tests.explore.invariants import broken_invariant
 from tests.explore.macro_step import MacroStep, Opening
 from tests.explore.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
 from tests.explore.rest import log_of, name_of, number_of
-from tests.system_under_test.gossip_raft import describe
 
 _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
 _OPENINGS: Final = {opening.value: opening for opening in Opening}

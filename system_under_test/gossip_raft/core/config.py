@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from hearsay.base.errors import WrongField
 from hearsay.base.names import Nanos, NodeId
 
 ELECTION_TIMEOUT_MIN: Final = Nanos(1_000_000_000)
@@ -125,9 +126,9 @@ class NodeConfig:
 
     def __post_init__(self) -> None:
         if not self.members:
-            raise ValueError("members: must name at least one node")
+            raise WrongField("members", "must name at least one node")
         if len(set(self.members)) != len(self.members):
-            raise ValueError(f"members: {self.members} names a node twice")
+            raise WrongField("members", f"{self.members} names a node twice")
         for field in (
             "heartbeat_interval_ns",
             "fanout",
@@ -146,26 +147,28 @@ class NodeConfig:
             "snapshot_chunk_bytes",
         ):
             if getattr(self, field) <= 0:
-                raise ValueError(f"{field}: must be positive, but is {getattr(self, field)}")
+                raise WrongField(field, f"must be positive, but is {getattr(self, field)}")
         for field in ("batch_bytes_max", "request_bytes_max"):
             if getattr(self, field) > PAYLOAD_BYTES_MAX:
-                raise ValueError(f"{field}: {getattr(self, field)} exceeds {PAYLOAD_BYTES_MAX}")
+                raise WrongField(field, f"{getattr(self, field)} exceeds {PAYLOAD_BYTES_MAX}")
         for field in ("pull_wait_ns", "commit_news_delay_ns", "log_keep", "indirect_probes"):
             if getattr(self, field) < 0:
-                raise ValueError(f"{field}: must not be negative, but is {getattr(self, field)}")
+                raise WrongField(field, f"must not be negative, but is {getattr(self, field)}")
         if not 0 <= self.clock_drift_max_ppm < 1_000_000:
-            raise ValueError(
-                f"clock_drift_max_ppm: {self.clock_drift_max_ppm} is not between 0 and 999999"
+            raise WrongField(
+                "clock_drift_max_ppm", f"{self.clock_drift_max_ppm} is not between 0 and 999999"
             )
         if self.election_timeout_min_ns < 2 * self.heartbeat_interval_ns:
-            raise ValueError(
-                f"election_timeout_min_ns: {self.election_timeout_min_ns} is less than two"
-                f" heartbeat intervals of {self.heartbeat_interval_ns}"
+            raise WrongField(
+                "election_timeout_min_ns",
+                f"{self.election_timeout_min_ns} is less than two"
+                f" heartbeat intervals of {self.heartbeat_interval_ns}",
             )
         if self.election_timeout_max_ns < self.election_timeout_min_ns:
-            raise ValueError(
-                f"election_timeout_max_ns: {self.election_timeout_max_ns} is less than"
-                f" election_timeout_min_ns, {self.election_timeout_min_ns}"
+            raise WrongField(
+                "election_timeout_max_ns",
+                f"{self.election_timeout_max_ns} is less than"
+                f" election_timeout_min_ns, {self.election_timeout_min_ns}",
             )
 
         self._check_topology()
@@ -173,20 +176,21 @@ class NodeConfig:
     def _check_topology(self) -> None:
         is_star = self.shape is Shape.STAR
         if self.heartbeats is Heartbeats.PLAIN and not is_star:
-            raise ValueError("heartbeats: 'plain' works only with shape 'star'")
+            raise WrongField("heartbeats", "'plain' works only with shape 'star'")
         for field in ("children_max", "depth_max"):
             limit = getattr(self, field)
             if limit is not None and limit <= 0:
-                raise ValueError(f"{field}: must be positive, but is {limit}")
+                raise WrongField(field, f"must be positive, but is {limit}")
             if limit is not None and is_star:
-                raise ValueError(f"{field}: cannot be set with shape 'star', but is set to {limit}")
+                raise WrongField(field, f"cannot be set with shape 'star', but is set to {limit}")
         if self.children_max is None or self.depth_max is None:
             return
         places = sum(self.children_max**depth for depth in range(1, self.depth_max + 1))
         if places < len(self.members) - 1:
-            raise ValueError(
-                f"children_max: {self.children_max} with depth_max {self.depth_max} allows only"
-                f" {places} nodes besides the leader, but there are {len(self.members) - 1}"
+            raise WrongField(
+                "children_max",
+                f"{self.children_max} with depth_max {self.depth_max} allows only"
+                f" {places} nodes besides the leader, but there are {len(self.members) - 1}",
             )
 
     @property

@@ -26,6 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
+from hearsay.base.errors import WrongField
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import choose_from, not_one_of
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
@@ -113,9 +114,8 @@ class Configuration:
             overrides[name] = value if words is None else words(value)
         try:
             return NodeConfig(id=node, members=self.first_members, **overrides)
-        except ValueError as error:
-            field_at_fault = str(error).partition(":")[0]
-            section = "topology" if field_at_fault in _TOPOLOGY_FIELDS else "timing"
+        except WrongField as error:
+            section = "topology" if error.field in _TOPOLOGY_FIELDS else "timing"
             raise ConfigurationError(self.file, section, str(error)) from error
 
     def address(self, node: NodeId) -> str:
