@@ -204,11 +204,6 @@ def names_in(forms: Iterable[Form]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(map(kind_of, faults_of(forms))))
 
 
-def words_for(faults: Iterable[Fault]) -> set[str]:
-    """Return the names of ``faults`` and of their kinds; a system must tolerate each of them."""
-    return {word for name in names_in(faults) for word in (name, without_variant(name))}
-
-
 # --- forms that depend on the cluster, or that several names share -----------------
 
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
-from hearsay.base.old_names import OLD_MEMBERS
+from hearsay.base.old_names import OLD_FAULTS, OLD_MEMBERS
 from hearsay.base.spelling import not_one_of
 from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.settings import (
@@ -35,6 +35,9 @@ NETWORKS: Final = ("proxies", "hosts")
 MEMBERS: Final = {name: base for base in BASES for name in vars(base) if not name.startswith("_")}
 """The class to which each member belongs."""
 
+_PLAIN_WORDS: Final = {"flags", "summary", "waits", "disconnected", "impose", "lift", "damage"}
+"""Old members whose names a user may well choose for something else."""
+
 _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""
 
@@ -54,16 +57,29 @@ def require_complete(system: System) -> None:
 def _check_names(system: System) -> None:
     """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
     written = frozenset(name for _, name in _own_names(system))
+    for name in sorted(getattr(system, "__dict__", {}).keys() & OLD_MEMBERS.keys() - _PLAIN_WORDS):
+        raise ValueError(f"{type(system).__name__}.{name} would be ignored; {OLD_MEMBERS[name]}")
     for owner, name in _own_names(system):
-        if (base := MEMBERS.get(name)) is None:
-            advice = _advice(name, written)
-            is_wrong = advice is not None and not _is_used(owner, name)
-        else:
-            advice = f"inherit from hearsay.{base.__name__}"
-            is_wrong = not isinstance(system, base) and name not in options_of(system)
-        if is_wrong:
+        if (advice := _advice(system, owner, name, written)) is not None:
             where = f"{owner.__name__}.{name} ({_place(owner, name)})"
             raise ValueError(f"{where} would be ignored; {advice}")
+
+
+def _advice(system: System, owner: type, name: str, written: frozenset[str]) -> str | None:
+    """Return what to do about ``name`` in ``owner``; ``None`` if it is all right."""
+    if (base := MEMBERS.get(name)) is not None:
+        if not isinstance(system, base):
+            inherit = f"inherit from hearsay.{base.__name__}, or rename it if it is a helper"
+            return None if name in options_of(system) else inherit
+        first = next(kind for kind in type(system).__mro__ if name in vars(kind))
+        order = f"put {owner.__name__} before {base.__name__} among the base classes"
+        return order if first is base else None
+    if (meant := _resembled(name, written)) is None:
+        return None
+    is_certain = meant in OLD_MEMBERS.keys() - _PLAIN_WORDS and (name == meant or "_" in name)
+    if not is_certain and (name in options_of(system) or _is_used(system, name)):
+        return None
+    return OLD_MEMBERS.get(meant, f"did you mean {meant}?")
 
 
 def _own_names(system: System) -> Iterator[tuple[type, str]]:
@@ -75,18 +91,19 @@ def _own_names(system: System) -> Iterator[tuple[type, str]]:
 
 
 @cache  # A campaign checks its system for every run that it plans.
-def _advice(name: str, written: frozenset[str]) -> str | None:
-    """Return what to write for ``name``, if it resembles a member that is not ``written``."""
+def _resembled(name: str, written: frozenset[str]) -> str | None:
+    """Return the old member that ``name`` resembles, or the present one unless it is written."""
     known = [*OLD_MEMBERS, *(member for member in MEMBERS if member not in written)]
-    for meant in get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85):
-        return OLD_MEMBERS.get(meant, f"did you mean {meant}?")
-    return None
+    close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
+    return next(iter(close), None)
 
 
-def _is_used(owner: type, name: str) -> bool:
-    """Return whether the file of ``owner`` reads the attribute ``name``, which is then a helper."""
-    with suppress(OSError, TypeError, KeyError):
-        return bool(re.search(rf"self\.{name}\b", inspect.getsource(sys.modules[owner.__module__])))
+def _is_used(system: System, name: str) -> bool:
+    """Return whether the files of ``system`` read the attribute ``name``: it is then a helper."""
+    for owner in set(type(system).__mro__) - {*BASES}:
+        with suppress(OSError, TypeError, KeyError):
+            if re.search(rf"self\.{name}\b", inspect.getsource(sys.modules[owner.__module__])):
+                return True
     return False
 
 
@@ -127,6 +144,10 @@ def _check_attributes(system: System) -> None:
     is_parser = isinstance(messages, MaelstromNetwork) or hasattr(messages, "carries")
     if not is_parser and messages not in (None, "lines", "grpc"):
         raise ValueError(f'{name}.messages is {messages!r}, not "lines", "grpc" or a parser')
+    for old, new in OLD_FAULTS.items():
+        tolerates = system.campaign.tolerates
+        if tolerates(old) != tolerates("") and tolerates(old) != system.campaign.allows(new):
+            raise ValueError(f"{name}.campaign.tolerates: {old!r} is now written {new}")
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
     if not require_tuple(f"{name}.ports", ports):
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")

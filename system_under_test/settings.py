@@ -6,7 +6,9 @@ import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
+
+import msgspec
 
 from hearsay.base.globs import is_glob
 from hearsay.base.spelling import not_one_of
@@ -50,6 +52,7 @@ class Files:
     last_write: Callable[[Path], int] | None = None
 
     def __post_init__(self) -> None:
+        _require_types(self, durable_at_start=bool, syncs_directories=bool)
         for name in ("durable", "targets"):
             globs = require_tuple(f"Files.{name}", getattr(self, name))
             if not all(isinstance(glob, str) and is_glob(glob) for glob in globs):
@@ -89,7 +92,7 @@ class Logs:
             require_tuple(f"Logs.{name}", patterns := getattr(self, name))
             for pattern in patterns:
                 try:
-                    re.compile(pattern)
+                    re.compile(pattern).search("")
                 except (re.error, TypeError) as error:
                     problem = f"{pattern!r} is not a regular expression: {error}"
                     raise ValueError(f"Logs.{name}: {problem}") from None
@@ -127,7 +130,12 @@ class Clients:
     never_blocks: bool = False
 
     def __post_init__(self) -> None:
-        require_tuple("Clients.refusals", self.refusals)
+        for one in require_tuple("Clients.refusals", self.refusals):
+            if not isinstance(one, type | str | int):
+                raise TypeError(f"Clients.refusals has {one!r}, neither a class nor an error code")
+        _require_types(
+            self, smart=bool, interleaves_transactions=bool, grace_ms=int, never_blocks=bool
+        )
         require_tuple("Clients.roles", self.roles)
         require_positive("Clients.connect_timeout_s", self.connect_timeout_s)
 
@@ -159,6 +167,10 @@ class Defaults:
     faults: Sequence[str] | None = None
     timeout_ms: int | None = None
 
+    def __post_init__(self) -> None:
+        _require_types(self, workload=str | None, options=dict[str, dict[str, Any]])
+        _require_types(self, nodes=int | None, timeout_ms=int | None)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Campaign:
@@ -169,8 +181,8 @@ class Campaign:
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
         nodes: The numbers of nodes beside the default; shrinking tries them, too.
         tolerates: Returns whether the promise holds under a kind of fault.  For a system that never
-            syncs it is ``lambda kind: kind != "power"``.  It is asked about a fault's kind
-            ("clock") and about its variant ("clock:rate").
+            syncs it is ``lambda kind: kind != "power"``.  What it says about a kind ("clock") holds
+            for the kind's variants, unless it singles one out ("clock:rate").
     """
 
     variants: Mapping[str, Sequence[object]] = field(default_factory=dict)
@@ -190,6 +202,23 @@ class Campaign:
         sizes = require_tuple("Campaign.nodes", self.nodes)
         if not all(type(size) is int and size > 0 for size in sizes):
             raise ValueError(f"Campaign.nodes is {sizes!r}, not a tuple of numbers of nodes")
+        if not callable(self.tolerates):
+            raise TypeError(f"Campaign.tolerates is {self.tolerates!r}, not a function of a kind")
+
+    def allows(self, fault: str) -> bool:
+        """Return whether the system tolerates a kind or a variant."""
+        # A list of exceptions says yes to every other name, and a list of what is allowed says no.
+        is_singled_out = bool(self.tolerates(fault)) != bool(self.tolerates(""))
+        return bool(self.tolerates(fault if is_singled_out else fault.partition(":")[0]))
+
+
+def _require_types(group: object, **kinds: Any) -> None:
+    for name, kind in kinds.items():
+        value = getattr(group, name)
+        try:
+            msgspec.convert(value, kind)
+        except msgspec.ValidationError as error:
+            raise ValueError(f"{type(group).__name__}.{name} is {value!r}: {error}") from None
 
 
 def require_tuple(name: str, value: object) -> Collection[object]:

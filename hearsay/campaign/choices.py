@@ -36,7 +36,7 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.disk import TearLog, is_damage
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
-from hearsay.nemesis.kinds import faults_of, names_in, words_for
+from hearsay.nemesis.kinds import faults_of, names_in
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import read_options, settings_in, stock_name, workload_of, workloads_of
@@ -259,7 +259,7 @@ def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: C
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name, nodes = type(system).__name__, node_names(options)
     faults = faults_of(catalogue.forms(kind, nodes))
-    if not all(map(system.campaign.tolerates, {kind, *words_for(faults)})):
+    if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"
     if options.reads == "lease" and any(map(breaks_leases, faults)):
         return "leases rely on clocks"

@@ -29,7 +29,7 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.kinds import words_for
+from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_fits
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
@@ -338,8 +338,8 @@ def _is_possible(
     is_fixed = system.roles or overrides(system, "address")
     if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
         return False
-    new, old = (words_for(step.fault for step in it.steps) for it in (candidate, original))
-    if not all(map(system.campaign.tolerates, new - old)):
+    new, old = (set(names_in(step.fault for step in it.steps)) for it in (candidate, original))
+    if not all(map(system.campaign.allows, new - old)):
         return False
     try:
         check_fits(candidate.schedule, node_names(options_of(options, candidate)))

@@ -22,6 +22,7 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json
 from hearsay.base.wall_clock import utc_now
+from hearsay.nemesis.kinds import is_usual, variants_of, without_variant
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
@@ -88,7 +89,7 @@ class RunFilter:
     Attributes:
         system: A system's name or file; the file's directory and ".py" may be left out.
         workload: One of our names includes the runs that were asked for by other tools' names.
-        fault: A kind of fault that the run's options name, or "none".
+        fault: A kind or variant of fault that the run's options include, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
         since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
             inclusive.
@@ -439,7 +440,10 @@ def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
     if which.fault == "none":
         yield "faults = ?", (str(_stored(())),)
     elif which.fault is not None:
-        yield "instr(faults, ?)", (str(_stored((which.fault,))),)
+        kind = [without_variant(which.fault)] if is_usual(which.fault) else []
+        names = [which.fault, *variants_of(which.fault), *kind]
+        any_of = " OR ".join(["instr(faults, ?)"] * len(names))
+        yield f"({any_of})", tuple(str(_stored((name,))) for name in names)
     if which.since is not None:
         yield "started >= ?", (which.since,)
     if which.until is not None:

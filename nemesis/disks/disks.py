@@ -21,6 +21,7 @@ from hearsay.nemesis.conditions import (
     Evidence,
     FailingSync,
     Moment,
+    SlowToSync,
     Tearing,
     together,
 )
@@ -150,7 +151,8 @@ class Disks(Attachment):
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         if self._is_damaged(node) and not self._nodes.runs(node):
-            if node in self._removed:  # It cannot become ready before it is a member again.
+            outlives = getattr(self._nodes.guarded.system, "outlives_removal", False)
+            if node in self._removed and not outlives:  # It may exit whatever its files hold.
                 self._files[node].originals.accept()
                 self.absent.discard(node)
             elif await self._start_or_mend(node):
@@ -242,6 +244,10 @@ class Disks(Attachment):
         self._logs.catch_up(node)
         return node in self._disks and self._disks[node].failed_at is not None
 
+    def _fails_calls(self, node: NodeId) -> bool:
+        conditions = self._disks[node].conditions if node in self._disks else ()
+        return not all(isinstance(condition, SlowToSync) for condition in conditions)
+
     def _forget_errors(self, node: NodeId) -> None:
         """Hold ``node`` responsible again for what it does from now on."""
         if self._had_error(node):
@@ -310,11 +316,15 @@ class Disks(Attachment):
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
         down = [node for node in nodes if not self._nodes.runs(node)]
-        self._stories.update({node: f"restarted {node}" for node in down})
+        self._stories.update(dict.fromkeys(down, ""))
         try:
             await self._nodes.start(*down)
         finally:
-            said = [self._stories.pop(node) for node in down]
+            stories = {node: self._stories.pop(node) for node in down}
+        said = (
+            story or (f"restarted {node}" if self._nodes.is_up(node) else f"{node} stays down")
+            for node, story in stories.items()
+        )
         return Evidence("; ".join(said))
 
     def is_on_trial(self, node: str) -> bool:
@@ -334,6 +344,9 @@ class Disks(Attachment):
         originals = self._files[node].originals
         story = f"{node} started despite its damaged files"
         refusal = await self._refusal(node)
+        if refusal is not None and self._fails_calls(node):
+            self._tell(node, f"{node} does not start before its disk is repaired: {refusal}")
+            return True
         if refusal is not None and await asyncio.to_thread(originals.mend):
             story = f"{node} refused to start, so the damage was undone: {refusal}"
             if not originals.is_damaged:
@@ -356,7 +369,9 @@ class Disks(Attachment):
         try:
             await self._nodes.launch(node)
             over = loop_deadline(REFUSAL_MAX_S)
-            while (problem := await self._nodes.unready(node)) is not None:
+            # A removed node cannot become ready before it is a member again.
+            problem = None
+            while node not in self._removed and (problem := await self._nodes.unready(node)):
                 if over() or trial.exit:
                     break
                 await pause(POLL_INTERVAL_S)

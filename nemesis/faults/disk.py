@@ -72,7 +72,11 @@ class DiskConditionFault(NodeFault, frozen=True):
                 await parts.nodes.kill(node)
         await parts.nodes.start(*nodes)
         met = together(did)
-        return together((Evidence(f"repaired the disk of {', '.join(nodes)}", met.effect), met))
+        names = ", ".join(nodes)
+        words = (
+            f"repaired the disk of {names}" + f", then killed and restarted {names}" * self.silences
+        )
+        return together((Evidence(words, met.effect), met))
 
 
 class FillDisk(DiskConditionFault, frozen=True, tag="disk:full"):

@@ -50,7 +50,10 @@ class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
         return f"replace {describe_target(self.target)}"
 
     async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return together((await parts.members.remove(node), await parts.disks.lose_disk(node)))
+        removed = await parts.members.remove(node)
+        if not removed.effect:  # A member that has forgotten everything is another fault.
+            return removed
+        return together((removed, await parts.disks.lose_disk(node)))
 
     async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
         await parts.nodes.start(*nodes)

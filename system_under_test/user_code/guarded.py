@@ -121,6 +121,10 @@ class GuardedSystem:
         words, env = (given.words, given.env) if isinstance(given, Command) else (given, {})
         if isinstance(words, str) or not isinstance(words, Sequence) or not words:
             raise UserCodeFailed(f"--system: command() returned {words!r}, not a list of strings")
+        if any(isinstance(word, Command) for word in words):
+            raise UserCodeFailed(
+                "--system: command() returned several Commands; return one, with a list of programs"
+            )
         if not isinstance(env, Mapping):
             raise UserCodeFailed(f"--system: command() returned env={env!r}, not a dict")
         if all(isinstance(word, list | tuple) and word for word in words):

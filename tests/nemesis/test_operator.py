@@ -22,7 +22,7 @@ from hearsay.nemesis import operator
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import FlappingPrimary, Isolate
-from hearsay.nemesis.faults.operator import Custom, RemoveNode
+from hearsay.nemesis.faults.operator import Custom, RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role
@@ -205,6 +205,13 @@ async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> No
         assert (await hit(system, RemoveNode(N1))).effect is False
         await heal_all(system.parts)
     assert made.done == ["remove n0", "add n0", "add n1"]
+
+
+async def test_a_node_that_was_not_removed_is_not_replaced(tmp_path: Path) -> None:
+    async with running(made := Elsewhere(), tmp_path) as system:
+        made.refusing = {"remove n1"}
+        assert (await hit(system, ReplaceNode(N1))).effect is False
+        assert system.nodes.runs("n1")
 
 
 async def test_the_last_member_stays(tmp_path: Path) -> None:

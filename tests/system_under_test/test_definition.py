@@ -71,6 +71,14 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "is_ready": method}, "did you mean ready?"),
         ({"command": method, "leaders": method}, "did you mean leader?"),
         ({"command": method, "tear_down": method}, "did you mean teardown?"),
+        (
+            {"command": method, "__init__": lambda self: setattr(self, "log_alarms", ("x",))},
+            "write logs = Logs(alarms=...)",
+        ),
+        (
+            {"command": method, "campaign": Campaign(tolerates="outage".__ne__)},
+            "'outage' is now written kill:all",
+        ),
         ({"command": method, "failpoints": ("crash",)}, "write a method with @fault"),
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
@@ -95,6 +103,9 @@ def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> 
         (lambda: Clients(refusals=KeyError), "needs a comma"),  # type: ignore[arg-type]
         (lambda: Clients(roles="router"), "needs a comma"),
         (lambda: Clients(connect_timeout_s=0), "connect_timeout_s is 0"),
+        (lambda: Logs(alarms=(b"UP",)), "not a regular expression"),  # type: ignore[arg-type]
+        (lambda: Clients(grace_ms="5"), "Clients.grace_ms is '5'"),  # type: ignore[arg-type]
+        (lambda: Defaults(options={"burst": 1}), "Defaults.options is"),  # type: ignore[dict-item]
         (lambda: Campaign(nodes=(0,)), "not a tuple of numbers of nodes"),
     ],
 )
@@ -116,8 +127,31 @@ def test_a_method_of_an_optional_base_is_refused_without_it() -> None:
         prepared(Unreplicated())
 
 
+def test_a_method_that_a_base_class_hides_is_refused() -> None:
+    prepared(type("Right", (Unreplicated, Replicated), {})())
+    with pytest.raises(BadInput, match="put Unreplicated before Replicated"):
+        prepared(type("Wrong", (Replicated, Unreplicated), {})())
+
+
+@pytest.mark.parametrize(
+    ("tolerates", "allowed"),
+    [
+        (lambda kind: kind != "disk", {"kill"}),
+        (lambda kind: kind != "disk:full", {"kill", "disk:slow"}),
+        (lambda kind: kind == "disk", {"disk:full", "disk:slow"}),
+        (lambda kind: kind == "disk:slow", {"disk:slow"}),
+    ],
+)
+def test_variants_follow_their_kind_unless_they_are_singled_out(
+    tolerates: Callable[[str], bool], allowed: set[str]
+) -> None:
+    allows = Campaign(tolerates=tolerates).allows
+    assert set(filter(allows, ("kill", "disk:full", "disk:slow"))) == allowed
+
+
 class WithHelpers(Base):
     log: bool = False
+    flags: str = ""
     port: int = 0
 
     def command(self, node: Node) -> list[str]:

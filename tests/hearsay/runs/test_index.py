@@ -69,6 +69,8 @@ def seeds(root: Path, which: RunFilter) -> list[int]:
         (RunFilter(fault="kill"), [1, 2]),
         (RunFilter(fault="none"), [3]),
         (RunFilter(fault="kil"), []),
+        (RunFilter(fault="disk:slow"), [4]),
+        (RunFilter(fault="kill:loop"), []),
         (RunFilter(bug="stale-read"), [2]),
         (RunFilter(bug="any"), [2]),
         (RunFilter(bug="none"), [1, 3, 4]),

@@ -8,35 +8,39 @@ import os
 import random
 import re
 import signal
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
 
-from hearsay import Files, Node, Settling, System
+from hearsay import Files, Node, Reconfigurable, Settling, System
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import pause
 from hearsay.driver.system_file import load_system
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.conditions import ReadOnly
 from hearsay.nemesis.disks import crash_points, disks
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import (
     FillDisk,
     FlipBit,
     LoseDisk,
+    ReadOnlyDisk,
     RestoreFile,
     TearLog,
     TruncateFile,
     ZeroBlock,
 )
-from hearsay.nemesis.inject import inject, undo
+from hearsay.nemesis.faults.operator import RemoveNode
+from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.system_under_test.definition import with_settings
 from tests.commands import hearsay_here
 from tests.processes import ROOT
+from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 pytestmark = pytest.mark.live
 
@@ -111,6 +115,36 @@ async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path
         assert did.words.startswith("n0 refused to start, so the damage was undone: n0 ended with")
         assert did.words.endswith("is damaged"), "the node's last line"
         assert await system.read(0) == tuple(ELEMENTS)
+
+
+class Removable(SetsOnDisk, Reconfigurable):
+    outlives_removal = True
+
+    def remove_node(self, node: Node, nodes: Sequence[Node]) -> None: ...
+
+    def add_node(self, node: Node, nodes: Sequence[Node]) -> None: ...
+
+
+async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -> None:
+    n1, rng, deaths = Named((NodeId("n1"),)), random.Random(1), list[object]()
+    async with Watched(Removable(), 2, tmp_path, rng) as system:
+        system.nodes.on_death = lambda *death: deaths.append(death)
+        assert await system.add(1, *ELEMENTS)
+        removed = await inject(RemoveNode(n1), system.parts, rng)
+        did = await undo(await inject(FlipBit(n1), system.parts, rng, [removed]), system.parts)
+        assert (did.words.startswith("n1 refused to start"), deaths) == (True, [])
+
+
+async def test_damage_is_not_mended_because_a_broken_disk_keeps_the_node_down(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(disks, "STEADY_S", 0)
+    async with sets(tmp_path, faults=[ReadOnlyDisk(All())]) as system:
+        (node,) = system.names
+        await system.disks.impose_on_disk(node, ReadOnly())
+        await undo(await inject(LoseDisk(All()), system.parts, random.Random(1)), system.parts)
+        await heal_all(system.parts)
+        assert await system.read(0) == ()
 
 
 async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:

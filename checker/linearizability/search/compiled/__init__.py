@@ -90,7 +90,7 @@ A search goes through them in this order:
 
 * ``search.py`` is the entry: operations and a model go in, an answer comes out.
 * ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
-  ``precomputed.py`` has the transitions of texts and sets; ``steps.py`` gets those of other
+  It also has the transitions of texts and sets; ``steps.py`` gets those of other
   models on demand.
 * ``problem.py`` lists all arrays that the kernels share.
 * ``engine.py`` decides how many configurations to keep, and gives the kernel more memory or model

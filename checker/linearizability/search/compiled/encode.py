@@ -103,7 +103,7 @@ class Encoded(Generic[State]):
         rows: The position of each of these in the ``ops`` passed to ``encode``.
         states: The model's state for each state number; None for a counter, whose numbers are sums.
             A number past the end of this list stands for many states. For example, all strings that
-            are not a prefix of any read's answer share one number (see ``precomputed.py``).
+            are not a prefix of any read's answer share one number.
         steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
