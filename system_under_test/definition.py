@@ -144,9 +144,10 @@ def _check_attributes(system: System) -> None:
     is_parser = isinstance(messages, MaelstromNetwork) or hasattr(messages, "carries")
     if not is_parser and messages not in (None, "lines", "grpc"):
         raise ValueError(f'{name}.messages is {messages!r}, not "lines", "grpc" or a parser')
+    tolerates = system.campaign.tolerates
     for old, new in OLD_FAULTS.items():
-        tolerates = system.campaign.tolerates
-        if tolerates(old) != tolerates("") and tolerates(old) != system.campaign.allows(new):
+        # With the "?" a test of a prefix, such as "crash", does not pass for "crash-loop".
+        if not tolerates(old) and tolerates(f"{old}?") and system.campaign.allows(new):
             raise ValueError(f"{name}.campaign.tolerates: {old!r} is now written {new}")
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
     if not require_tuple(f"{name}.ports", ports):
