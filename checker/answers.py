@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, final
 
@@ -44,7 +44,11 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     ``events`` says when such calls were given up.
     It is ``Invalid`` if a client has raised ``MalformedAnswer``.
     """
-    malformed = list(_malformed(history))
+    malformed = [
+        Anomaly("malformed-answer", op.outcome.reason, ops=[op])
+        for op in history.ops
+        if isinstance(op.outcome, Indeterminate) and op.outcome.is_malformed
+    ]
     answered = {function_of(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
     others = {function_of(op.call) for op in history.ops if not isinstance(op.outcome, Ok)}
     problems: list[str] = []
@@ -117,13 +121,6 @@ def _undisturbed(history: History, events: Sequence[Event]) -> list[Op]:
             if op.invoked > recovered:
                 calm.append(op)
     return calm
-
-
-def _malformed(history: History) -> Iterator[Anomaly]:
-    mark = f"{MalformedAnswer.__name__}: "  # The reason for an exception begins with its class.
-    for op in history.ops:
-        if isinstance(op.outcome, Indeterminate) and op.outcome.reason.startswith(mark):
-            yield Anomaly("malformed-answer", op.outcome.reason.removeprefix(mark), ops=[op])
 
 
 # --------------------------------------------------------------------------------------

@@ -105,12 +105,7 @@ def _symptom(death: NodeDied) -> str:
 
 
 def _last_words(death: NodeDied) -> str:
-    """Say why a node died; if it reported a violated invariant, begin with its report."""
-    when = f"at {death.time / 1e9:.3f} s"
-    prefix, _, wrong = death.status.partition("invariant violated: ")
-    if not prefix and wrong.startswith(death.node):
-        return f"{wrong}; so {death.node} stopped itself {when}"
-    return f"{death.node} died by itself {when}: {death.status}"
+    return f"{death.node} died by itself at {death.time / 1e9:.3f} s: {death.status}"
 
 
 def _forgotten(

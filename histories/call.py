@@ -460,5 +460,8 @@ class Indeterminate(_Unanswered, frozen=True, tag_field="type", tag="info"):
     checkers would report anomalies that did not happen.
     """
 
+    is_malformed: bool = False
+    """Whether an answer came, but broke the system's protocol."""
+
 
 Outcome: TypeAlias = Ok | Failed | Indeterminate

@@ -12,7 +12,7 @@ from functools import cache
 from itertools import count
 from typing import Any, Final
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import NodeId
 from hearsay.base.old_names import OLD_FAULTS, OLD_MEMBERS
 from hearsay.base.spelling import not_one_of
@@ -28,7 +28,7 @@ from hearsay.system_under_test.settings import (
 )
 from hearsay.system_under_test.system import BASES, Reconfigurable, System, fault_methods, overrides
 from hearsay.workloads import options
-from hearsay.workloads.options import BadOption
+from hearsay.workloads.options import BadSetting
 
 NETWORKS: Final = ("proxies", "hosts")
 
@@ -49,7 +49,7 @@ def require_complete(system: System) -> None:
         _check_methods(system)
         _check_attributes(system)
     except ValueError as error:
-        raise BadInput(f"--system: {error}") from error
+        raise BadOption("--system", str(error)) from error
     nodes_by_role(system)
     variants_of(system)
 
@@ -169,8 +169,8 @@ def options_of(system: System) -> dict[str, Any]:
     """
     try:
         return {one.attribute: one.kind for one in options.options_of(system, Reconfigurable)}
-    except BadOption as error:
-        raise BadInput(f"--system: {error.problem}") from error
+    except BadSetting as error:
+        raise BadOption("--system", error.problem) from error
 
 
 def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -> System:
@@ -189,7 +189,7 @@ def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -
             )
         try:
             system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
-        except BadOption as error:
+        except BadSetting as error:
             raise BadInput(f"{flag or f'--set {name}'}: {error.problem}") from error
     return system
 
@@ -207,7 +207,7 @@ def variants_of(system: System) -> dict[str, tuple[str, ...]]:
                 with_settings(system, {name: text})
     except BadInput as error:
         where = f"{type(system).__name__}.campaign.variants"
-        raise BadInput(f"--system: {where} stands for {error}") from error
+        raise BadOption("--system", f"{where} stands for {error}") from error
     return texts
 
 
@@ -226,14 +226,15 @@ def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
         isinstance(role, str) and role and type(many) is int and many > 0
         for role, many in roles.items()
     ):
-        raise BadInput(
-            f"--system: {name}.roles is {roles!r}; it must give each role at least one node:"
-            ' {"router": 1, "shard": 3}'
+        raise BadOption(
+            "--system",
+            f"{name}.roles is {roles!r}; it must give each role at least one node:"
+            ' {"router": 1, "shard": 3}',
         )
     for role in system.clients.roles:
         if role not in roles:
             problem = not_one_of(role, roles) if roles else f"{name} has no roles"
-            raise BadInput(f"--system: {name}.clients.roles: {problem}")
+            raise BadOption("--system", f"{name}.clients.roles: {problem}")
     numbers = count()
     return {
         role: tuple(NodeId(f"n{next(numbers)}") for _ in range(many))

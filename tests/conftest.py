@@ -37,6 +37,8 @@ os.environ["TERM"] = "xterm"
 for _name in ("COLUMNS", "LINES", "FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "TTY_INTERACTIVE"):
     os.environ.pop(_name, None)
     os.unsetenv(_name)  # readline sets the first two behind the back of ``os.environ``.
+# Or the tests of --network hosts could not run in a worker that has used gRPC before.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 use_kernel_cache()
 collect_seldom()
 

@@ -11,6 +11,8 @@ import hearsay
 from tests.processes import ROOT, python
 from tests.tidy.source_tree import imports, nodes, parsed
 
+pytestmark = pytest.mark.deep
+
 SHARED = {"server", "client"}
 EXAMPLES = sorted(path for path in (ROOT / "examples").glob("*.py") if path.stem not in SHARED)
 

@@ -18,7 +18,7 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
 from hearsay.workloads.limits import limit_options, limits_of
 from hearsay.workloads.options import (
-    BadOption,
+    BadSetting,
     Option,
     Setting,
     UnknownWorkload,
@@ -102,12 +102,12 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
 
     Raises:
         UnknownWorkload: No workload has that name.
-        BadOption: The workload has no such option, or the option cannot have that value.
+        BadSetting: The workload has no such option, or the option cannot have that value.
     """
     chosen, given = _find(which), settings or {}
     known = [one.name for one in all_options(chosen)] if given else []
     for foreign in sorted(given.keys() - known):
-        raise BadOption(foreign, f"unknown option; {list_options(foreign, chosen.name, known)}")
+        raise BadSetting(foreign, f"unknown option; {list_options(foreign, chosen.name, known)}")
     clients(given)
     limits_of(chosen, given)
     return with_settings(chosen, given, Workload)
@@ -117,7 +117,7 @@ def clients(settings: Mapping[str, Setting]) -> ClientOptions:
     """Return the default client options with ``settings`` applied.
 
     Raises:
-        BadOption: A setting is out of range.
+        BadSetting: A setting is out of range.
     """
     return with_settings(CLIENTS, settings)
 
@@ -143,11 +143,11 @@ def options(which: str | Workload) -> tuple[Option, ...]:
 
     Raises:
         UnknownWorkload: No workload has that name.
-        BadOption: One of its options has the name of one that every workload has.
+        BadSetting: One of its options has the name of one that every workload has.
     """
     own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
     for name in sorted({one.name for one in own} & {one.name for one in shared}):
-        raise BadOption(name, "every workload has this option already; give yours another name")
+        raise BadSetting(name, "every workload has this option already; give yours another name")
     return (*own, *shared)
 
 
@@ -163,7 +163,7 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
 
     Raises:
         UnknownWorkload: No workload has that name.
-        BadOption: The workload has no such option, or the option cannot have that value.
+        BadSetting: The workload has no such option, or the option cannot have that value.
     """
     if which is None:
         return settings_of(texts, (*options_of(CLIENTS), *limit_options(None)), "every workload")

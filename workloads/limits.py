@@ -8,7 +8,7 @@ from typing import Final
 
 from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, FigureLimit
 from hearsay.workloads.base import Workload
-from hearsay.workloads.options import NUMBER_MAX, BadOption, Option, Setting
+from hearsay.workloads.options import NUMBER_MAX, BadSetting, Option, Setting
 
 _OF_EVERY_RUN: Final = {
     MSGS_PER_OP: "messages between servers per operation, if the system records its messages"
@@ -26,7 +26,7 @@ class _Share(Option):
         with suppress(ValueError):
             if 0 <= (share := 1.0 if setting == "total" else float(setting)) <= 1:
                 return share
-        raise BadOption(self.name, f"{str(setting)!r} is neither total nor a number from 0 to 1")
+        raise BadSetting(self.name, f"{str(setting)!r} is neither total nor a number from 0 to 1")
 
 
 _AVAILABILITY: Final = _Share(
@@ -43,7 +43,7 @@ def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
 
 
 def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[FigureLimit, ...]:
-    """Return the limits that ``settings`` set.  Raises BadOption if one is out of range."""
+    """Return the limits that ``settings`` set.  Raises BadSetting if one is out of range."""
     return tuple(
         FigureLimit(
             option=option.name,

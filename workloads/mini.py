@@ -49,7 +49,6 @@ class Mini(Workload):
     writes_percent: int = option(
         50, "chance in percent that a key is written after it is read", most=100
     )
-    final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
 
     def generator(self, rng: random.Random) -> Generator:
         keys = tuple((number, 0) for number in range(self.keys_active))

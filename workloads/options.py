@@ -103,20 +103,20 @@ class Option:
         return ", ".join(self.words) or (self.kind.__name__ if is_class else str(self.kind))
 
     def parse(self, setting: Setting) -> Any:
-        """Return ``setting`` as a value of the option's type.  Raises BadOption if it is none."""
+        """Return ``setting`` as a value of the option's type.  Raises BadSetting if it is none."""
         text = str(setting)
         known = _TRUTHS.get(text.lower(), text) if self.kind is bool else self._in_unit(text)
         try:
             value = msgspec.convert(known, self.kind, strict=False, dec_hook=lambda to, it: to(it))
         except (msgspec.ValidationError, ValueError, TypeError) as error:
             if self.words:
-                raise BadOption(self.name, not_one_of(text, self.words)) from error
+                raise BadSetting(self.name, not_one_of(text, self.words)) from error
             wanted = f"of the type {self.range}"
             if self.bounds is not None:
                 wanted = "a whole number" if self.kind is int else "a number"
-            raise BadOption(self.name, f"{text!r} is not {wanted}") from error
+            raise BadSetting(self.name, f"{text!r} is not {wanted}") from error
         if self.bounds is not None and not self.bounds[0] <= value <= self.bounds[1]:
-            raise BadOption(self.name, f"{value} is not in the range {self.range}")
+            raise BadSetting(self.name, f"{value} is not in the range {self.range}")
         return value
 
     def _in_unit(self, text: str) -> str | float:
@@ -134,7 +134,7 @@ def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
     The attributes of ``base``, which is ``Workload`` or ``System``, are no options.
 
     Raises:
-        BadOption: A type annotation cannot be resolved.
+        BadSetting: A type annotation cannot be resolved.
     """
     kind: Any = type(owner)
     return tuple(
@@ -148,7 +148,7 @@ def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object
     """Return a copy of ``owner`` with those of ``settings`` applied that name its options.
 
     Raises:
-        BadOption: An option cannot have that value.
+        BadSetting: An option cannot have that value.
     """
     if not settings:
         return owner
@@ -164,7 +164,7 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
     """Parse ``texts`` such as "keys-active=3"; ``what`` names the workload in error messages.
 
     Raises:
-        BadOption: A text is not NAME=VALUE, names an unknown or repeated option, or its value is
+        BadSetting: A text is not NAME=VALUE, names an unknown or repeated option, or its value is
             out of range.
     """
     by_name = {one.name: one for one in known}
@@ -173,12 +173,12 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
         typed, equals, value = text.partition("=")
         name = typed.replace("_", "-")
         if not equals:
-            raise BadOption(typed, "has no value; write NAME=VALUE")
+            raise BadSetting(typed, "has no value; write NAME=VALUE")
         if name not in by_name:
             there = list_options(typed, what, by_name)
-            raise BadOption(typed, f"unknown option; {there} (--set sets those of the system)")
+            raise BadSetting(typed, f"unknown option; {there} (--set sets those of the system)")
         if name in settings:
-            raise BadOption(typed, "is given twice; give it once")
+            raise BadSetting(typed, "is given twice; give it once")
         parsed = by_name[name].parse(value)
         settings[name] = parsed if type(parsed) is int else value
     return settings
@@ -209,7 +209,7 @@ def _resolve(ancestor: type, name: str, annotation: object) -> Any:
         return typing.get_type_hints(alone)[name]
     except (NameError, TypeError, SyntaxError) as error:
         problem = f"a type annotation of {ancestor.__name__} is wrong: {error}"
-        raise BadOption(name, problem) from error
+        raise BadSetting(name, problem) from error
 
 
 def _as_setting(value: object) -> Setting:
@@ -241,7 +241,7 @@ class UnknownWorkload(WorkloadError, ValueError):
         self.name = name
 
 
-class BadOption(WorkloadError, ValueError):
+class BadSetting(WorkloadError, ValueError):
     """The caller set an option that does not exist, or set it to an impossible value."""
 
     def __init__(self, name: str, problem: str) -> None:

@@ -126,7 +126,7 @@ class TxnCalls:
                 keys[at] = _fresh(next_number)
                 next_number += 1
         if (length >> 32) % 100 < self.workload.spoilt_percent:
-            steps.append(Append(SPOILT, length))
+            steps.append(Append(SPOILT, length >> 1))  # Stores hold signed 64-bit integers.
         after = TxnCalls(self.workload, tuple(keys), next_number, draws)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 

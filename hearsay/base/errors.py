@@ -50,6 +50,18 @@ class BadInput(HearsayError):
     exit_code = ExitCode.BAD_INPUT
 
 
+class BadOption(BadInput):
+    """An option, such as "--nodes", has a value that is wrong."""
+
+    def __init__(self, option: str, problem: str) -> None:
+        super().__init__(option, problem)
+        self.option = option
+        self.problem = problem
+
+    def __str__(self) -> str:
+        return ": ".join(self.args)
+
+
 class EnvironmentFailure(HearsayError):
     """A port, a disk or a process was not available; the system under test is not to blame."""
 

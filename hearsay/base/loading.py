@@ -17,7 +17,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadOption
 from hearsay.base.mistakes import Raised, in_time
 
 Kind = TypeVar("Kind")
@@ -52,13 +52,13 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
         if isinstance(found, type) and issubclass(found, kind):
             found = in_time(found, seconds=IMPORT_MAX_S)
     except Raised as error:
-        raise BadInput(f"{option}: {place}: {error}") from error
+        raise BadOption(option, f"{place}: {error}") from error
     if found is None:
-        raise BadInput(
-            f"{option}: {place} has no {name!r}; assign your {kind.__name__} to that variable"
+        raise BadOption(
+            option, f"{place} has no {name!r}; assign your {kind.__name__} to that variable"
         )
     if not isinstance(found, kind):
-        raise BadInput(f"{option}: {name!r} in {place} is not a {kind.__name__}")
+        raise BadOption(option, f"{name!r} in {place} is not a {kind.__name__}")
     return found
 
 
@@ -86,7 +86,7 @@ def name_of(given: object, kind: type, option: str) -> str | None:
         return None if given is None else fspath(given)
     its_class = given if isinstance(given, type) else type(given)
     if not issubclass(its_class, kind):
-        raise BadInput(f"{option}: {given!r:.60} is not a hearsay.{kind.__name__}")
+        raise BadOption(option, f"{given!r:.60} is not a hearsay.{kind.__name__}")
     holders = (
         (scope, name) for scope in _scopes(its_class) for name in scope if scope[name] is given
     )
@@ -98,7 +98,7 @@ def name_of(given: object, kind: type, option: str) -> str | None:
     try:
         _NAMED.get()[where] = in_time(given, seconds=IMPORT_MAX_S) if given is its_class else given
     except Raised as error:
-        raise BadInput(f"{option}: {error}") from error
+        raise BadOption(option, str(error)) from error
     return where
 
 

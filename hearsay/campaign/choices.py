@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.campaign.drawing import (
     AT_EVENTS,
     AT_ONCE,
@@ -60,9 +60,10 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     system, options = prepare(options, schedule := plan_faults(options))
     is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
     if is_drawn and not system.files.tolerated:
-        raise BadInput(
-            f"--faults: a campaign damages files only if {type(system).__name__} says that it"
-            " survives that; set files = Files(tolerates_damage=True) in its class"
+        raise BadOption(
+            "--faults",
+            f"a campaign damages files only if {type(system).__name__} says that it"
+            " survives that; set files = Files(tolerates_damage=True) in its class",
         )
     return system, options
 

@@ -61,7 +61,7 @@ class CannotRun(Exception):
 
     def __init__(self, ran: Ran) -> None:
         kind = BadInput if ran.is_bad_input else EnvironmentFailure
-        self.error: Final = kind(ran.sentence.partition(": ")[2])
+        self.error: Final = kind(ran.cause)
         """What a single run would have raised."""
 
 

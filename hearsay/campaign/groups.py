@@ -15,6 +15,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.files import writing
 from hearsay.campaign.records import CampaignDirectory, Findings, Ran, RanAgain, Shrunk
 from hearsay.campaign.task import Task
+from hearsay.histories.cluster.log_lines import without_numbers
 from hearsay.library.shrink import portable_test
 from hearsay.runs.store import RunDirectory
 from hearsay.shrinking.search import TrialCounts
@@ -99,10 +100,7 @@ def to_run_again(
 def _signature_of(failure: Ran) -> str:
     if failure.found:
         return failure.found[0]
-    # Drop the end of "Inconclusive: time limit: 60 s", since its numbers differ from run to run.
-    # So does the path in "n0 ended; see PATH".
-    cause = failure.sentence.partition("; see ")[0].split(": ")[:2]
-    return f"{failure.verdict}: {cause[-1]}"
+    return f"{failure.verdict}: {without_numbers(failure.cause)}"
 
 
 def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:

@@ -142,6 +142,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         verdict: "valid", "invalid", "inconclusive", ``KNOWN``, ``UNHARMED``, ``DISTURBED``, or
             "environment" if it could not be run.
         sentence: The verdict as a sentence.
+        cause: Why the run could not be made or judged, if so: an error, or "time limit".
         found: The signatures that are not known, in order of appearance.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
@@ -161,6 +162,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     faults: tuple[str, ...]
     run: str
     seconds: float
+    cause: str = ""
     effective: tuple[str, ...] = ()
     is_bad_input: bool = False
     at: float = 0.0

@@ -14,7 +14,7 @@ from typing import Any, Final, Literal, get_origin
 from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.seeds import derive
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.drawing import Choices, draw, typed_options
@@ -132,10 +132,13 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     for number, matrix in enumerate(spec.matrix):
         try:
             systems |= check_matrix(matrix)
-        except BadInput as error:
-            option, _, problem = str(error).removeprefix("--").partition(": ")
+        except BadOption as error:
+            option = error.option.removeprefix("--")
             names = {one.name: name for one, name, _ in _lists(matrix)}
-            raise file.wrong(("matrix", number, names.get(option, option)), problem) from error
+            field = ("matrix", number, names.get(option, option))
+            raise file.wrong(field, error.problem) from error
+        except BadInput as error:
+            raise file.wrong(("matrix", number), str(error)) from error
     canary = spec.canary or (CANARY if BUILT_IN in systems else NO_CANARY)
     return replace(spec, canary=canary), file.text
 
@@ -143,7 +146,7 @@ def read_spec(path: Path) -> tuple[Spec, str]:
 def check_matrix(matrix: Matrix) -> set[str]:
     """Return the systems that ``matrix`` tests; raise ``BadInput`` if an option is wrong."""
     if matrix.world == "live" and matrix.explore != RANDOM:
-        raise BadInput("--explore: only simulated runs have this setting")
+        raise BadOption("--explore", "only simulated runs have this setting")
     if _draws(matrix):
         return {choices.fixed.get("system", BUILT_IN) for choices in _choices(matrix)}
     tasks = list(_listed(matrix, range(1)))

@@ -100,6 +100,7 @@ def failure_record(item: Item, problem: str, seconds: float) -> Record:
                 task=task.number,
                 verdict="environment",
                 sentence=f"The environment failed: {problem}",
+                cause=problem,
                 found=(),
                 faults=(),
                 run="",
@@ -160,12 +161,17 @@ def _word(done: JudgedRun) -> str:
     return "environment" if done.exit_code is ExitCode.ENVIRONMENT else done.word
 
 
+def _cause(done: JudgedRun) -> str:
+    return done.overall.cause.value if isinstance(done.overall, Inconclusive) else ""
+
+
 def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     done = _do(place, task)
     ran = Ran(
         task=task.number,
         verdict=_word(done),
         sentence=done.sentence,
+        cause=_cause(done),
         found=(),
         faults=done.faults,
         run=_name(done.directory),
@@ -206,7 +212,7 @@ def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) ->
         if not undecided:
             return structs.replace(ran, verdict=KNOWN)
         rest = replace(done, verdicts=undecided)
-        return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence)
+        return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence, cause=_cause(rest))
     firsts = {name: _first_of_each_kind(verdict) for name, verdict in new.items()}
     lines = [shorten(line, 400) for line in explanation_lines(firsts, done.history)]
     if len(lines) > EVIDENCE_LINES_MAX:

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.seeds import derive
@@ -82,9 +82,10 @@ def plan_faults(
     catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
     if options.schedule is not None:
         if options.at_events:
-            raise BadInput(
-                "--at-events: it cannot be combined with --schedule; give the faults in that file"
-                " the field 'when'"
+            raise BadOption(
+                "--at-events",
+                "it cannot be combined with --schedule; give the faults in that file"
+                " the field 'when'",
             )
         return load_schedule(options.schedule, nodes, catalogue)
     kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
@@ -106,7 +107,7 @@ def plan_faults(
             catalogue=catalogue,
         )
     except (ImpossiblePlan, MalformedSchedule) as error:
-        raise BadInput(f"--faults: {error}") from error
+        raise BadOption("--faults", str(error)) from error
 
 
 def _pace(options: RunOptions) -> Pace:
@@ -345,9 +346,9 @@ def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> S
             return stored
         return toml_schedule.read(text.decode(), nodes, catalogue)
     except OSError as error:
-        raise BadInput(f"--schedule: {name}: {error.strerror}") from error
+        raise BadOption("--schedule", f"{name}: {error.strerror}") from error
     except UnicodeDecodeError as error:
-        raise BadInput(f"--schedule: {name}: not UTF-8 at byte {error.start}") from error
+        raise BadOption("--schedule", f"{name}: not UTF-8 at byte {error.start}") from error
     except MalformedSchedule as error:
         separator = ": " if file.suffix == ".json" else ":"
-        raise BadInput(f"--schedule: {name}{separator}{error}") from error
+        raise BadOption("--schedule", f"{name}{separator}{error}") from error

@@ -18,7 +18,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.loading import load, names_code
 from hearsay.base.operating_system import require_linux
 from hearsay.base.spelling import choose_from, not_one_of
@@ -72,7 +72,7 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     try:
         catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
     except MalformedSchedule as error:
-        raise BadInput(f"--system: the schedule does not fit: {error}") from error
+        raise BadOption("--system", f"the schedule does not fit: {error}") from error
     options = replace(options, inspector=_inspector_of(system))
     inspector_class(options)  # A mistake in its name must not show only when the run is over.
     return system, with_promise(options, system.promises)
@@ -155,7 +155,7 @@ def _workload_for(system: System, wanted: object) -> object:
     if stock_name(wanted) in (stock_name(it) for it in listed.values() if isinstance(it, str)):
         return wanted
     advice = choose_from(wanted, listed)
-    raise BadInput(f"--workload: {type(system).__name__} does not list {wanted!r}; {advice}")
+    raise BadOption("--workload", f"{type(system).__name__} does not list {wanted!r}; {advice}")
 
 
 def load_system(where: str) -> System:
@@ -167,7 +167,7 @@ def load_system(where: str) -> System:
     if where in SYSTEMS:
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
-        raise BadInput(f"--system: {not_one_of(where, SYSTEMS)}")
+        raise BadOption("--system", not_one_of(where, SYSTEMS))
     return load(where, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
 
 
@@ -183,8 +183,8 @@ def _system_for(options: RunOptions) -> System:
     for flag, value in special.items():
         name = flag.split()[-1].lstrip("-")
         if value is not None and name not in options_of(system):
-            raise BadInput(
-                f"{flag}: works only with the built-in cluster, not with {options.system}"
+            raise BadOption(
+                flag, f"works only with the built-in cluster, not with {options.system}"
             )
         system = system if value is None else with_settings(system, {name: str(value)}, flag)
     system = on_network(system, options.network)
@@ -211,11 +211,11 @@ def on_network(system: System, network: str | None) -> System:
     if network is None or network == system.network:
         return system
     if network not in NETWORKS:
-        raise BadInput(f"--network: {not_one_of(network, NETWORKS)}")
+        raise BadOption("--network", not_one_of(network, NETWORKS))
     changed = copy.copy(system)
     vars(changed)["network"] = network  # It may be a frozen dataclass.
     if changed.network != network:
-        raise BadInput(f"--network: {type(system).__name__}.network is a property, and decides")
+        raise BadOption("--network", f"{type(system).__name__}.network is a property, and decides")
     return changed
 
 
@@ -266,8 +266,9 @@ def _count_nodes(system: System, wanted: int | None) -> int | None:
     """
     total = sum(map(len, nodes_by_role(system).values()))
     if total and wanted not in (None, total):
-        raise BadInput(
-            f"--nodes: {type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
-            f" {total} nodes and not {wanted}; leave --nodes out"
+        raise BadOption(
+            "--nodes",
+            f"{type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
+            f" {total} nodes and not {wanted}; leave --nodes out",
         )
     return total or wanted or system.defaults.nodes

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.checker.base import Checker
 from hearsay.checker.consistency_models import UNTESTED, model_named
 from hearsay.checker.linearizability.check import LinearizabilityChecker
@@ -48,10 +48,11 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
     """
     asked = CheckOptions(consistency_models=unless_default(options.consistency_model))
     if options.consistency_model == Condition.BOUNDED_STALENESS.value:
-        raise BadInput(
-            "--consistency-model: bounded-staleness needs a bound, which cannot be set for a run;"
+        raise BadOption(
+            "--consistency-model",
+            "bounded-staleness needs a bound, which cannot be set for a run;"
             " check the run's journal afterwards with 'hearsay check FILE --consistency-model"
-            " bounded-staleness --staleness-max SECONDS'"
+            " bounded-staleness --staleness-max SECONDS'",
         )
     checkers = all_checkers(workload_of(options))
     if asked == NOTHING_ASKED:
@@ -82,9 +83,10 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
             model = model_named(promise)
         except KeyError:
             known = ", ".join(CONSISTENCY_MODELS)
-            raise BadInput(
-                f"--system: your system promises {promise!r}, which is not a known guarantee;"
-                f" use one of {known}"
+            raise BadOption(
+                "--system",
+                f"your system promises {promise!r}, which is not a known guarantee;"
+                f" use one of {known}",
             ) from None
     for checker in all_checkers(workload_of(options)):
         match checker:

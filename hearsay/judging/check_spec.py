@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import load, names_code
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.answers import FinalAnswersChecker
@@ -38,7 +38,7 @@ from hearsay.histories.formats.codecs.any import NilIsAbsent
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
 from hearsay.histories.values import freeze
-from hearsay.workloads.options import BadOption
+from hearsay.workloads.options import BadSetting
 from hearsay.workloads.peers import PeerTest, meant_by
 
 if TYPE_CHECKING:
@@ -160,7 +160,7 @@ class CheckSpec:
         try:
             return with_beginning(history, contents, vocabulary.functions | vocabulary.steps)
         except ValueError as error:
-            raise BadInput(f"--initial: {error}") from error
+            raise BadOption("--initial", str(error)) from error
 
 
 def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpec:
@@ -177,7 +177,7 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
     if asked.workload is not None and asked.model is not None:
         raise BadInput("--workload and --model: give only one of them")
     if asked.jobs < 1:
-        raise BadInput(f"--jobs: {asked.jobs} is too small; it must be at least 1")
+        raise BadOption("--jobs", f"{asked.jobs} is too small; it must be at least 1")
     is_bound = Condition.BOUNDED_STALENESS.value in asked.consistency_models
     if asked.staleness_max_seconds is not None and not is_bound:
         raise BadInput("--staleness-max needs --consistency-model bounded-staleness")
@@ -211,9 +211,9 @@ def _begun_with(asked: CheckOptions, spec: CheckSpec) -> CheckSpec:
         try:
             return replace(spec, initial=freeze(msgspec.json.decode(asked.initial)))
         except msgspec.DecodeError as error:
-            raise BadInput(
-                f"--initial: the model {own.name} needs its first state as JSON, not"
-                f" {asked.initial!r}"
+            raise BadOption(
+                "--initial",
+                f"the model {own.name} needs its first state as JSON, not {asked.initial!r}",
             ) from error
     if asked.initial == UNKNOWN:
         return replace(spec, initial=None, is_initial_unknown=True)
@@ -237,8 +237,8 @@ def _initial(text: str) -> Contents:
     try:
         return _CONTENTS.decode(text)
     except msgspec.DecodeError as error:
-        raise BadInput(
-            f"--initial: {text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
+        raise BadOption(
+            "--initial", f"{text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
         ) from error
 
 
@@ -252,9 +252,9 @@ def renamed_by(texts: Iterable[str]) -> dict[str, str]:
     for text in texts:
         name, equals, meant = text.partition("=")
         if not (name and equals and meant):
-            raise BadInput(f"--rename: {text!r} does not have the form NAME=NAME")
+            raise BadOption("--rename", f"{text!r} does not have the form NAME=NAME")
         if name in renamed:
-            raise BadInput(f"--rename: {name} is given twice")
+            raise BadOption("--rename", f"{name} is given twice")
         renamed[name] = meant
     return renamed
 
@@ -271,11 +271,11 @@ def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
         return CheckSpec(name=f"--model {name}", codec=codec, checkers=(_condition(asked, own),))
     permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
     if isinstance(permits, Mapping | tuple):
-        raise BadInput(f"--initial: the initial value of a {SEMAPHORE} is a number of permits")
+        raise BadOption("--initial", f"the initial value of a {SEMAPHORE} is a number of permits")
     try:
         model = MODELS[name](permits)
     except ValueError as error:
-        raise BadInput(f"--initial: {error}") from error
+        raise BadOption("--initial", str(error)) from error
     return CheckSpec(
         name=f"--model {name}", codec=CODECS[name], checkers=(_condition(asked, model),)
     )
@@ -287,16 +287,16 @@ def _condition(
     """Return the checker of the condition that is asked (by default linearizability)."""
     name, *others = asked.consistency_models or (LINEARIZABLE,)
     if others:
-        raise BadInput("--consistency-model: give only one for single objects")
+        raise BadOption("--consistency-model", "give only one for single objects")
     is_register = has_values(as_model(model))
     if name not in CONDITIONS:
         fitting = known if is_register else CONDITIONS_OF_ALL
-        raise BadInput(f"--consistency-model: {not_one_of(name, fitting)}")
+        raise BadOption("--consistency-model", not_one_of(name, fitting))
     if name == LINEARIZABLE:
         return LinearizabilityChecker(model, each=_each(asked.jobs))
     condition = Condition(name)
     if condition is not Condition.SEQUENTIAL and not is_register:
-        raise BadInput(f"--consistency-model: {NoSuchCondition(condition, model.name)}")
+        raise BadOption("--consistency-model", str(NoSuchCondition(condition, model.name)))
     staleness_max_ns = round((asked.staleness_max_seconds or 0) * 1e9)
     return WeakerChecker(model, condition, staleness_max_ns=staleness_max_ns)
 
@@ -339,7 +339,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
         peer = meant_by(name, is_foreign=opened is None)
         if peer.workload not in catalogue.WORKLOADS:
             if asked.model is not None:
-                raise BadInput(f"--model: {not_one_of(name, MODELS)}")
+                raise BadOption("--model", not_one_of(name, MODELS))
             known = catalogue.names_of_workloads()
             where = "--workload" if asked.workload is not None else "the workload of the journal"
             raise BadInput(f"{where}: {not_one_of(name, known)}")
@@ -359,8 +359,8 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
                 )
         settings |= typed
         chosen = catalogue.workload(chosen, settings)
-    except BadOption as error:
-        raise BadInput(f"--option: {error}") from error
+    except BadSetting as error:
+        raise BadOption("--option", str(error)) from error
     # Other histories are spared the checks that a run did enough.
     judges = [
         each
@@ -450,7 +450,7 @@ def _consistency_model(name: str) -> str:
         problem = not_one_of(name, (*IMPLIES, *ALIASES))
         if name in CONDITIONS:
             problem = f"{name} is for single objects, not for transactions"
-        raise BadInput(f"--consistency-model: {problem}") from None
+        raise BadOption("--consistency-model", problem) from None
 
 
 def _is_only_of_transactions(name: str) -> bool:

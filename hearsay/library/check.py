@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from msgspec import UNSET, Raw
 
-from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.errors import BadInput, BadOption, ReportError
 from hearsay.base.files import replace_file
 from hearsay.base.kernel_cache import use_kernel_cache
 from hearsay.base.loading import name_of, naming
@@ -213,7 +213,7 @@ def check(
         judgement = replace(judgement, command=command)
         return _with_report(judgement, page) if page else judgement
     if format == COMPLETE_TRACES:
-        raise BadInput(f"--format: {format} needs a directory with the trace of each node")
+        raise BadOption("--format", f"{format} needs a directory with the trace of each node")
     with ExitStack() as stack:
         if isinstance(source, Path):
             file = stack.enter_context(rereadable(source))
@@ -250,9 +250,9 @@ def _require_sane(
     format_: str | None, time_unit: str | None, seconds: float, staleness_max: float | None
 ) -> None:
     if format_ is not None and format_ not in (*FORMATS, COMPLETE_TRACES):
-        raise BadInput(f"--format: {not_one_of(format_, (*FORMATS, COMPLETE_TRACES))}")
+        raise BadOption("--format", not_one_of(format_, (*FORMATS, COMPLETE_TRACES)))
     if time_unit is not None and time_unit not in UNITS:
-        raise BadInput(f"--time-unit: {not_one_of(time_unit, UNITS)}")
+        raise BadOption("--time-unit", not_one_of(time_unit, UNITS))
     check_number("budget", seconds)
     check_number("staleness-max", staleness_max or 0)
 
@@ -292,7 +292,7 @@ def _as_typed(initial: object) -> str | None:
         # Sets become lists.  Bytes would become a text, which no read equals, so they are refused.
         return json.dumps(msgspec.to_builtins(initial, builtin_types=(bytes,)))
     except TypeError as error:
-        raise BadInput(f"--initial: {error}") from error
+        raise BadOption("--initial", str(error)) from error
 
 
 def _source_of(history: object, store: Path) -> Path | str | History | Sequence[object]:
@@ -335,7 +335,7 @@ def _read(
             raise BadInput(f"{error}; as it is, the file fits {fitting}") from error
         raise
     if renamed.unused:
-        raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
+        raise BadOption("--rename", f"no operation in {path} is named {min(renamed.unused)!r}")
     known = spec.codec.vocabulary
     for op in reading.history.first_of_each_function():
         if not known.knows(op.call):

@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadOption, EnvironmentFailure, ExitCode
 from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in, watched
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive
@@ -156,7 +156,7 @@ async def run_live(
     except SideEffect as error:
         return Incomplete(str(error), ExitCode.INCONCLUSIVE)
     except NeedsHosts as error:
-        raise BadInput(f"--system: {error}") from error
+        raise BadOption("--system", str(error)) from error
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     finally:
@@ -388,7 +388,7 @@ def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMo
     for checker in checkers:
         if isinstance(checker, LinearizabilityChecker):
             return LinearizabilityMonitor(checker.model, Budget(states_max=STATES_MAX))
-    raise BadInput(f"--stop-on-violation: {workload} cannot be checked during the run")
+    raise BadOption("--stop-on-violation", f"{workload} cannot be checked during the run")
 
 
 class StopOnViolation:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.durations import parse_duration, whole_duration
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import did_you_mean
 from hearsay.histories.quantities import by_number
 
@@ -85,7 +85,7 @@ def check_number(name: str, value: float) -> None:
     """Raise ``BadInput`` if ``value`` is out of range for the option called ``name``."""
     problem = LIMITS.get(name, _OTHER).problem(value)
     if problem is not None:
-        raise BadInput(f"--{name}: {problem}")
+        raise BadOption(f"--{name}", problem)
 
 
 def read_duration(name: str, value: object) -> float:
@@ -99,7 +99,7 @@ def read_duration(name: str, value: object) -> float:
             return whole_duration(value, "ms")
         return parse_duration(value, "ms" if name == "within" else "s")
     except BadInput as error:
-        raise BadInput(f"--{name}: {error}") from error
+        raise BadOption(f"--{name}", str(error)) from error
 
 
 def not_a_bug(name: str, known: Iterable[str]) -> str:
@@ -119,7 +119,7 @@ def require_known(option: str, wanted: Sequence[object], known: Iterable[object]
             question = did_you_mean(name, names)
             lead = f"; {question} There are" if question else ", only"
             there = f"{lead} {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
-            raise BadInput(f"{option}: there is no {name!r}{there}")
+            raise BadOption(option, f"there is no {name!r}{there}")
 
 
 def seeds_of(text: str) -> range:

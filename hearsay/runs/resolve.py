@@ -14,7 +14,7 @@ from typing import Any, Final, get_args
 import msgspec
 from msgspec import UNSET
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import load, names_code
 from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
 from hearsay.base.old_names import OLD_COMMANDS
@@ -33,7 +33,7 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.limits import limits_of
-from hearsay.workloads.options import BadOption, Setting, UnknownWorkload, with_settings
+from hearsay.workloads.options import BadSetting, Setting, UnknownWorkload, with_settings
 from hearsay.workloads.peers import meant_by
 from hearsay.workloads.shapes import shapes_of
 
@@ -103,7 +103,7 @@ def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
             value = [f"{name}={setting}" for name, setting in value.items()]
         texts = value if isinstance(value, list | tuple) else [value]
         if not all(isinstance(text, str) for text in texts):
-            raise BadInput(f"--{option.name}: {value!r} is not of the form NAME=VALUE")
+            raise BadOption(f"--{option.name}", f"{value!r} is not of the form NAME=VALUE")
         if option.field == "settings":
             return _named_values(texts)
         return settings_of(chosen, texts)
@@ -114,17 +114,19 @@ def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
     try:
         return msgspec.convert(value, option.type)
     except msgspec.ValidationError as error:
-        raise BadInput(f"--{option.name}: {error}") from error
+        raise BadOption(f"--{option.name}", str(error)) from error
 
 
 def _count_clients(text: str, nodes: object) -> int:
     """Parse a number of clients, "8", or a number for each of the ``nodes``, "2n"."""
     if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", text)) is None:
-        raise BadInput(f"--concurrency: {text!r} is neither a whole number nor one per node, as 2n")
+        raise BadOption(
+            "--concurrency", f"{text!r} is neither a whole number nor one per node, as 2n"
+        )
     if not found[2]:
         return int(found[1])
     if not isinstance(nodes, int):
-        raise BadInput(f"--concurrency: {text} needs the number of nodes; add --nodes")
+        raise BadOption("--concurrency", f"{text} needs the number of nodes; add --nodes")
     return int(found[1]) * nodes
 
 
@@ -136,11 +138,11 @@ def _kinds(text: str) -> list[str]:
     """
     kinds = [kind.replace("_", "-") for part in text.split(",") if (kind := part.strip())]
     if not kinds:
-        raise BadInput("--faults: the list is empty; name kinds of faults, or say 'none'")
+        raise BadOption("--faults", "the list is empty; name kinds of faults, or say 'none'")
     if kinds == ["none"]:
         return []
     if "none" in kinds:
-        raise BadInput(f"--faults: 'none' cannot be combined with faults, as in {text!r}")
+        raise BadOption("--faults", f"'none' cannot be combined with faults, as in {text!r}")
     return kinds
 
 
@@ -175,14 +177,15 @@ def check_options(options: RunOptions) -> None:
     check_nodes(options.system, options.nodes)
     if options.time_s * options.rate_hz > OPERATIONS_MAX:
         calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"
-        raise BadInput(
-            f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
-            " lower --rate or --time"
+        raise BadOption(
+            "--rate",
+            f"{calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
+            " lower --rate or --time",
         )
     if options.reads not in READS:
-        raise BadInput(f"--reads: {not_one_of(options.reads, READS)}")
+        raise BadOption("--reads", not_one_of(options.reads, READS))
     if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
-        raise BadInput(f"--bug: {not_a_bug(options.bug, bugs)}")
+        raise BadOption("--bug", not_a_bug(options.bug, bugs))
     workload_of(options)
 
 
@@ -232,9 +235,9 @@ def _named() -> Iterator[None]:
     try:
         yield
     except UnknownWorkload as error:
-        raise BadInput(f"--workload: {not_one_of(error.name, names_of_workloads())}") from error
-    except BadOption as error:
-        raise BadInput(f"--option: {error}") from error
+        raise BadOption("--workload", not_one_of(error.name, names_of_workloads())) from error
+    except BadSetting as error:
+        raise BadOption("--option", str(error)) from error
 
 
 # --------------------------------------------------------------------------------------
@@ -255,13 +258,13 @@ def load_workload(place: str, settings: Mapping[str, Setting] | None = None) -> 
     """
     file = place.rpartition(":")[0]
     if file.endswith(".py") and not Path(file).is_file():
-        raise BadInput(f"--workload: {file}, which should define the workload, does not exist")
+        raise BadOption("--workload", f"{file}, which should define the workload, does not exist")
     if (listed := _LISTED.fullmatch(place)) is None:
         return require_complete(load(place, Workload, "--workload"))
     system = with_settings(load(listed["system"], _SYSTEM, "--workload"), settings or {}, System)
     found = workloads_of(system).get(listed["name"])
     if not isinstance(found, Workload):
-        raise BadInput(f"--workload: {listed['system']} no longer lists {listed['name']!r}")
+        raise BadOption("--workload", f"{listed['system']} no longer lists {listed['name']!r}")
     return require_complete(found)
 
 
@@ -288,7 +291,7 @@ def workloads_of(system: System) -> dict[str, str | Workload]:
     with blaming(where, type(system)):
         entries: object = system.workloads
     if isinstance(entries, str) or not isinstance(entries, Collection):
-        raise BadInput(f"--system: {where} is {entries!r}, not a tuple; one entry needs a comma")
+        raise BadOption("--system", f"{where} is {entries!r}, not a tuple; one entry needs a comma")
     found = (each if isinstance(each, str) else _instance(each) for each in entries)
     return {each if isinstance(each, str) else each.name: each for each in found}
 
@@ -316,8 +319,8 @@ def _instance(which: object) -> Workload:
         with blaming(f"{which.__name__}()", which):
             return which()
     if not isinstance(which, Workload):
-        raise BadInput(
-            f"--system: among its workloads, {which!r} is neither a name nor a hearsay.Workload"
+        raise BadOption(
+            "--system", f"among its workloads, {which!r} is neither a name nor a hearsay.Workload"
         )
     return which
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pkgutil import resolve_name
 from typing import Final
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadOption
 
 BUILT_IN: Final = "gossip-raft"
 """The name of the built-in cluster, which is tested unless ``--system`` names another system."""
@@ -91,9 +91,10 @@ def check_nodes(system: str, nodes: int) -> None:
     """Raise ``BadInput`` if ``system`` cannot have that many nodes."""
     entry = SYSTEMS.get(system)
     if entry and entry.nodes_max and nodes > entry.nodes_max:
-        raise BadInput(
-            f"--nodes: {nodes} is too many for {system}, which has at most {entry.nodes_max};"
-            " other systems (--system) may have more"
+        raise BadOption(
+            "--nodes",
+            f"{nodes} is too many for {system}, which has at most {entry.nodes_max};"
+            " other systems (--system) may have more",
         )
 
 

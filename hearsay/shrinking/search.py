@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import MS, Nanos
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.verdict import Verdict, by_signature, signatures
@@ -251,7 +251,7 @@ def wanted_anomalies(
     if not found:
         raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
     if anomaly is not None and anomaly not in found:
-        raise BadInput(f"--anomaly: {not_one_of(anomaly, found)}")
+        raise BadOption("--anomaly", not_one_of(anomaly, found))
     return found if anomaly is None else (anomaly,)
 
 

@@ -25,7 +25,7 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadOption
 from hearsay.base.files import writing
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
@@ -624,11 +624,12 @@ def _hand_over(node: Node, user: str) -> None:
         with seeing_files_as(account.pw_uid, account.pw_gid):
             list(node.directory.iterdir())
     except KeyError:
-        raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
+        raise BadOption("--system", f"System.user is {user!r}, but there is no such user") from None
     except PermissionError as error:
-        raise BadInput(
-            f"--store: the user {user!r}, who runs the nodes, cannot access {node.directory};"
-            " choose a directory that every user can access, such as /tmp/runs"
+        raise BadOption(
+            "--store",
+            f"the user {user!r}, who runs the nodes, cannot access {node.directory};"
+            " choose a directory that every user can access, such as /tmp/runs",
         ) from error
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from hearsay.base.mistakes import Raised, defined_at
 from hearsay.base.tasks import in_background
 from hearsay.base.wall_clock import monotonic_ns
+from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -165,6 +166,8 @@ class GuardedClient(OperationClient):
             self._tell(done, outcome, at_ns)
         elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
             self._in_flight = in_background(self._refused(done, Failed(outcome.said)))
+        elif isinstance(outcome.__cause__, MalformedAnswer):
+            self._tell(done, Indeterminate(str(outcome.__cause__), is_malformed=True), at_ns)
         elif outcome.is_mistake:
             self._tell(done, Indeterminate(str(outcome)), at_ns, str(outcome))
         else:

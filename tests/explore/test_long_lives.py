@@ -18,6 +18,8 @@ from tests.explore.participant import NodeTemplate, Participant
 from tests.explore.rest import Log, Rest, number_of
 from tests.explore.search import Scope, Search
 
+pytestmark = pytest.mark.deep
+
 NODES = 3
 TERMS = 2
 

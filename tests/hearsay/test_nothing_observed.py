@@ -22,6 +22,8 @@ from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 from tests.sampling import deep_after
 
+pytestmark = pytest.mark.deep
+
 QUESTIONS: Final = (
     *(CheckOptions(model=name) for name in MODELS),
     *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *PEERS))),

@@ -14,6 +14,8 @@ import pytest
 from tests.commands import hearsay_here
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
 
+pytestmark = pytest.mark.deep
+
 CONDA = """
 import os, signal, socket
 vars(os).pop("memfd_create", None), vars(os).pop("pidfd_open", None)
@@ -58,7 +60,6 @@ def succeeds(machine: str, folder: Path, command: str) -> None:
     assert (done.returncode, done.stderr) == (0, ""), done
 
 
-@pytest.mark.deep
 @pytest.mark.live
 def test_a_users_system_runs_on_the_python_of_conda_forge(tmp_path: Path) -> None:
     system = ROOT / "docs" / "store" / "system.py"

@@ -32,6 +32,8 @@ from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run
 from tests.sampling import deep_after
 
+pytestmark = pytest.mark.deep
+
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
 """The checkers that need the nodes' traces, and so cannot judge a journal alone."""
 SEEDS: Final = range(2, 14)

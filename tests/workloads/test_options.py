@@ -17,7 +17,7 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.keyed import KeyDistribution, pick
-from hearsay.workloads.options import BadOption, Option, Setting, UnknownWorkload
+from hearsay.workloads.options import BadSetting, Option, Setting, UnknownWorkload
 from tests.workloads.generators.simulation import SimulatedCall, simulate
 
 
@@ -73,7 +73,7 @@ def test_a_setting_that_is_the_default_changes_nothing(name: str) -> None:
 def test_an_option_out_of_bounds_is_refused_by_name(name: str) -> None:
     for option in options(name):
         for wrong in ("", "many", "-1", "1.5", max(option.bounds or [0]) + 1):
-            with pytest.raises(BadOption, match=f"^{option.name}: "):
+            with pytest.raises(BadSetting, match=f"^{option.name}: "):
                 settings(name, [f"{option.name}={wrong}"])
 
 
@@ -91,19 +91,19 @@ def test_an_option_out_of_bounds_is_refused_by_name(name: str) -> None:
     ],
 )
 def test_impossible_option_is_refused_in_a_sentence(texts: list[str], problem: str) -> None:
-    with pytest.raises(BadOption) as caught:
+    with pytest.raises(BadSetting) as caught:
         settings("register", texts)
     assert str(caught.value).startswith(problem)
 
 
 def test_without_a_workload_there_are_the_options_of_clients() -> None:
     assert settings(None, ["retries=exactly-once"]) == {"retries": "exactly-once"}
-    with pytest.raises(BadOption, match="unknown option; every workload has"):
+    with pytest.raises(BadSetting, match="unknown option; every workload has"):
         settings(None, ["keys-active=3"])
 
 
 def test_a_stored_setting_that_the_workload_does_not_have_is_refused() -> None:
-    with pytest.raises(BadOption, match="colour: unknown option; lock has"):
+    with pytest.raises(BadSetting, match="colour: unknown option; lock has"):
         workload("lock", {"colour": "red"})
     with pytest.raises(UnknownWorkload):
         workload("poetry")
@@ -173,5 +173,5 @@ def test_every_workload_says_what_it_finds_and_what_it_misses(name: str) -> None
 def test_an_option_that_is_a_number_is_read_as_one() -> None:
     number = Option(attribute="n", kind=int, bounds=(2, 4))
     assert number.parse("4") == 4
-    with pytest.raises(BadOption, match="n: 5 is not in the range 2 to 4"):
+    with pytest.raises(BadSetting, match="n: 5 is not in the range 2 to 4"):
         number.parse(5)

@@ -106,8 +106,8 @@ triggers the bug, but does no
   conditions that trigger the bug. A failing run counts only if the same run passes with correct
   nodes. `nox -s zoo` runs the hunts, and finds {random} bugs. When we last checked (2026-12-25),
   one hunt was enough for each of them except `index-only-vote`.
-- **Live runs** use real processes. We tried 37 bugs for 10 s each (2026-11-28), caught 22, and had
-  no false alarms. The other 15 need races or lost writes, which occur in few runs.
+- **Live runs** use real processes. We tried 46 bugs for 10 s each (2026-12-27), caught 25, and had
+  no false alarms. The other 21 need races or lost writes, which occur in few runs.
 
 | column | meaning |
 |---|---|

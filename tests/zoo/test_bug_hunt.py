@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid
 from hearsay.lab.exploration.explorers import plan_of
@@ -15,6 +17,8 @@ from tests.zoo.bug_hunt import (
     hunt,
     rows_of,
 )
+
+pytestmark = pytest.mark.deep
 
 SMALL = HuntBudget(runs_max=8, seconds_max=1e9)
 

@@ -11,6 +11,8 @@ from hearsay.lab.shrinking.regression import read_regression, write_regression
 from tests.processes import ROOT, TIMEOUT_S
 from tests.zoo.command import SHRUNK
 
+pytestmark = pytest.mark.deep
+
 
 def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     """Run what ``nox -s zoo`` runs."""
@@ -20,7 +22,6 @@ def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.deep
 def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Path) -> None:
     path = tmp_path / "minority-commit.json"
     write_regression(path, msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=()))
@@ -30,7 +31,6 @@ def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Pat
     assert read_regression(path).fails()
 
 
-@pytest.mark.deep
 def test_hunts_and_directed_schedules_are_counted() -> None:
     hunted = zoo("stale-read", "--hunts", "1")
     assert hunted.returncode == 0, hunted

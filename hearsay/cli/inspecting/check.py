@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import typer
 
-from hearsay.base.errors import BadInput, ExitCode, worst
+from hearsay.base.errors import BadInput, BadOption, ExitCode, worst
 from hearsay.base.garbage_collection import suspend_collection
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.failures import explain_failure
@@ -191,7 +191,8 @@ def check_several(
         except Exception as error:  # noqa: BLE001  It gets its exit code; the others are checked.
             line, code = explain_failure(error)
             problem = line.removeprefix(f"{name}: ")
-            said = "the same error" if problem in errors and problem.startswith("--") else problem
+            is_repeated = problem in errors and isinstance(error, BadOption)
+            said = "the same error" if is_repeated else problem
             print_error(f"hearsay: {name}: {said}")
             errors.add(problem)
             result = {"error": problem}

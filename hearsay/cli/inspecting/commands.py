@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.completion import (
     OF_OPTIONS,
     complete_bug,
@@ -105,7 +106,6 @@ def check(
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from msgspec import UNSET, Raw
 
-    from hearsay.base.errors import BadInput
     from hearsay.cli.inspecting.check import check_target
     from hearsay.judging.check_spec import renamed_by
 
@@ -131,7 +131,9 @@ def check(
     if not others:
         raise typer.Exit(check_one(first, ""))
     if draw is not None:
-        raise BadInput("--draw: the pictures of several files would mix; give one file at a time")
+        raise BadOption(
+            "--draw", "the pictures of several files would mix; give one file at a time"
+        )
     from hearsay.cli.inspecting.check import check_several
 
     raise typer.Exit(check_several([first, *others], check_one, as_json=json))

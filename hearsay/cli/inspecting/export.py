@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.base.files import writing
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
@@ -48,10 +48,10 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
     if to not in FORMATS:
         is_file = history_file(target, store) is not None
         known = [name for name in FORMATS if not (is_file and name in OF_RUNS)]
-        raise BadInput(f"--to: {not_one_of(to, known)}")
+        raise BadOption("--to", not_one_of(to, known))
     suffix, prepare = FORMATS[to]
     if out == STANDARD_OUTPUT and to == "parquet":
-        raise BadInput("--out: Parquet needs a file, not standard output")
+        raise BadOption("--out", "Parquet needs a file, not standard output")
     source = read_source(target, store, with_traces=True)
     write = prepare(source)
     if out == STANDARD_OUTPUT:

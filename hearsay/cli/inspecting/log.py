@@ -12,7 +12,7 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.anomalies import visible_at
 from hearsay.checker.verdict import Invalid
@@ -81,18 +81,19 @@ class LogSelection:
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
-            raise BadInput(
-                "--around: cannot be combined with --from and --to;"
-                " use --within to set how much time to show before and after"
+            raise BadOption(
+                "--around",
+                "cannot be combined with --from and --to;"
+                " use --within to set how much time to show before and after",
             )
         if self.begin_s is not None and self.end_s is not None and self.begin_s > self.end_s:
-            raise BadInput(f"--from: {self.begin_s:g} s is later than --to, {self.end_s:g} s")
+            raise BadOption("--from", f"{self.begin_s:g} s is later than --to, {self.end_s:g} s")
         for source in self.sources:
             if source not in SOURCES:
-                raise BadInput(f"--only: {not_one_of(source, SOURCES)}")
+                raise BadOption("--only", not_one_of(source, SOURCES))
         for outcome in self.outcomes:
             if outcome not in OUTCOMES and outcome not in _JEPSENS_OUTCOMES:
-                raise BadInput(f"--outcome: {not_one_of(outcome, OUTCOMES)}")
+                raise BadOption("--outcome", not_one_of(outcome, OUTCOMES))
 
     def wants_part(self, *, as_json: bool) -> bool:
         """Return whether only a part is shown: without filters, people get that of the failure."""
@@ -277,11 +278,11 @@ def part_around(
     """
     if around is not None and around.isdecimal():
         if int(around) >= len(history.ops):
-            raise BadInput(f"--around: the run has no operation {around}")
+            raise BadOption("--around", f"the run has no operation {around}")
         return _part(history, frozenset((int(around),)), int(around), None, within_ms)
     if around not in (None, FAILURE):
-        raise BadInput(
-            f"--around: {around!r} is neither the number of an operation nor {FAILURE!r}"
+        raise BadOption(
+            "--around", f"{around!r} is neither the number of an operation nor {FAILURE!r}"
         )
     verdict = None if run is None else run.read_verdict()
     if isinstance(verdict, Invalid):
@@ -291,7 +292,9 @@ def part_around(
         culprit = last if first.culprit is None else first.culprit
         return _part(history, ops, culprit, visible_at(first, history), within_ms)
     if around == FAILURE:
-        raise BadInput("--around: no failure is known in this run; 'hearsay check' looks for one")
+        raise BadOption(
+            "--around", "no failure is known in this run; 'hearsay check' looks for one"
+        )
     return None
 
 

@@ -16,7 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.base.durations import nanoseconds_in
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure, ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import say_no_match
@@ -78,13 +78,13 @@ class RunsOptions:
         """
         for name, value in (("keep", self.keep), ("under", self.under_gib)):
             if value is not None and not self.prune:
-                raise BadInput(f"--{name}: works only with --prune")
+                raise BadOption(f"--{name}", "works only with --prune")
         if self.prune and self.limit:
-            raise BadInput(
-                "--limit: cannot be combined with --prune; use --keep N to keep the latest N runs"
+            raise BadOption(
+                "--limit", "cannot be combined with --prune; use --keep N to keep the latest N runs"
             )
         if self.verdict is not None and self.verdict not in WORDS:
-            raise BadInput(f"--verdict: {not_one_of(self.verdict, WORDS)}")
+            raise BadOption("--verdict", not_one_of(self.verdict, WORDS))
         return RunFilter(
             verdict=self.verdict,
             system=self.system,
@@ -110,10 +110,10 @@ def moment(option: str, text: str) -> str:
         try:
             return (utc_now() - timedelta(microseconds=ago // 1_000)).strftime(_ISO)
         except OverflowError as error:
-            raise BadInput(f"{option}: {text!r} is too long ago") from error
+            raise BadOption(option, f"{text!r} is too long ago") from error
     if not _begins_a_time(text):
-        raise BadInput(
-            f"{option}: {text!r} is not a time such as 2026-11-28, 2026-11-28T10:15, 12h or 7d"
+        raise BadOption(
+            option, f"{text!r} is not a time such as 2026-11-28, 2026-11-28T10:15, 12h or 7d"
         )
     return text
 
@@ -172,15 +172,15 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
         require_known("--system", [which.system], (*SYSTEMS, *index.values("system")))
     known = names_of_workloads()
     if workload and workload not in known and not index.count(RunFilter(workload=workload)):
-        raise BadInput(f"--workload: {not_one_of(workload, known)}")
+        raise BadOption("--workload", not_one_of(workload, known))
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
-        raise BadInput(f"--fault: {why_unknown(fault, FAULT_KINDS)}")
+        raise BadOption("--fault", why_unknown(fault, FAULT_KINDS))
     if (
         bug
         and bug not in {*(bugs := bugs_of(BUILT_IN)), "none", "any"}
         and not index.count(RunFilter(bug=bug))
     ):
-        raise BadInput(f"--bug: {not_a_bug(bug, bugs)}")
+        raise BadOption("--bug", not_a_bug(bug, bugs))
     if campaign:
         require_known("--campaign", [campaign], index.values("campaign"))
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import uvicorn
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadOption, EnvironmentFailure, ExitCode
 from hearsay.cli.terminal import Terminal
 from hearsay.web.app import pages
 
@@ -24,7 +24,7 @@ def serve_store(store: Path, port: int) -> ExitCode:
         EnvironmentFailure: The port is taken.
     """
     if not store.is_dir():
-        raise BadInput(f"--store: {store}: there is no such directory")
+        raise BadOption("--store", f"{store}: there is no such directory")
     try:
         listener = socket.create_server((LOOPBACK, port))
     except OSError as error:

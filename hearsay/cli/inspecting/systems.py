@@ -12,7 +12,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.base.mistakes import BUNDLED
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
@@ -119,7 +119,7 @@ def copy_system(name: str | None, to: Path) -> ExitCode:
         BadInput: No system has that name, or there is such a file already.
     """
     if name is None:
-        raise BadInput(f"--copy: name the system to copy: {', '.join(SYSTEMS)}")
+        raise BadOption("--copy", f"name the system to copy: {', '.join(SYSTEMS)}")
     return _write(_text_for(file_of(name), to), to)
 
 

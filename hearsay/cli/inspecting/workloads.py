@@ -7,7 +7,7 @@ import random
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.base.loading import names_code
 from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of
@@ -85,7 +85,7 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     defaults = loaded.defaults.options
     for name, each in (workloads_of(loaded) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
-            raise BadInput(f"--system: its workloads: {not_one_of(each, WORKLOADS)}")
+            raise BadOption("--system", f"its workloads: {not_one_of(each, WORKLOADS)}")
         known[name] = _stock(name, defaults) if isinstance(each, str) else require_complete(each)
     return known, defaults
 

@@ -23,7 +23,7 @@ from rich.progress import (
 )
 
 from hearsay.base import files
-from hearsay.base.errors import BadInput, ExitCode, HearsayError
+from hearsay.base.errors import BadInput, BadOption, ExitCode, HearsayError
 from hearsay.base.files import writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import utc_now
@@ -90,12 +90,12 @@ class CampaignOptions:
             raise BadInput("--scheduler and --dask: give only one of them")
         for flag, path in (("--junit", self.junit), ("--markdown", self.markdown)):
             if path is not None and path.is_dir():
-                raise BadInput(f"{flag}: {path} is a directory; name a file")
+                raise BadOption(flag, f"{path} is a directory; name a file")
         given = list(self.given)
         if self.file is not None and given:
             flag = given[0].replace("_", "-")
-            raise BadInput(
-                f"--{flag}: cannot be combined with a campaign file; set it in that file"
+            raise BadOption(
+                f"--{flag}", "cannot be combined with a campaign file; set it in that file"
             )
         if self.file is None and not given and self.seconds is None:
             raise BadInput(

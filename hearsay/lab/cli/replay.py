@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from rich.console import Console
 
-from hearsay.base.errors import BadInput, ExitCode, worst
+from hearsay.base.errors import BadInput, BadOption, ExitCode, worst
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.anomalies import name_of_kind
@@ -54,8 +54,8 @@ def replay_simulated(
         )
         return code
     if is_asked:
-        raise BadInput(
-            f"--simulated: {first.path} is already a simulated run; leave out the option"
+        raise BadOption(
+            "--simulated", f"{first.path} is already a simulated run; leave out the option"
         )
     code, again = _simulated(read_plan(first), runs, record.command, arguments, console)
     if first.journal.read_bytes() == again.journal.read_bytes():
@@ -99,14 +99,16 @@ def try_futures(
     Return the worst exit code of all futures.
     """
     if until_s is None:
-        raise BadInput("--then: needs --until SECONDS, to say how much of the run to replay first")
+        raise BadOption(
+            "--then", "needs --until SECONDS, to say how much of the run to replay first"
+        )
     console = Terminal()
     run = RunStore(store).find(name)
     plan = _plan(run, until_s, console)
     try:
         seeds = seeds_of(SEEDS if then is None else then)
     except BadInput as error:
-        raise BadInput(f"--then: {error}") from error
+        raise BadOption("--then", str(error)) from error
     command = ("hearsay", "replay", str(run.path), "--until", str(until_s), "--then")
 
     def judge(seed: int) -> _Future:
@@ -147,15 +149,16 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
         BadInput: The run is not simulated, or it ends before ``until_s`` seconds.
     """
     if not run.read_record().is_simulated:
-        raise BadInput(
-            f"--until: {run.path} is a live run, and only simulated runs can branch into futures;"
-            f" to make a similar simulated run: {run.command('replay', '--simulated')}"
+        raise BadOption(
+            "--until",
+            f"{run.path} is a live run, and only simulated runs can branch into futures;"
+            f" to make a similar simulated run: {run.command('replay', '--simulated')}",
         )
     plan = read_plan(run)
     again = simulate(plan)
     if round(until_s * 1e9) >= again.time:
-        raise BadInput(
-            f"--until: {run.path} ends after {again.time / 1e9:.3f} s; choose an earlier time"
+        raise BadOption(
+            "--until", f"{run.path} ends after {again.time / 1e9:.3f} s; choose an earlier time"
         )
     if read_journal(run.journal).events != tuple(again.events):
         console.print(

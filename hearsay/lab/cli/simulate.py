@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.campaign.conduct import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
@@ -25,9 +25,9 @@ def run_seeds(
     try:
         count = len(seeds_of(seeds))
     except BadInput as error:
-        raise BadInput(f"--seeds: {error}") from error
+        raise BadOption("--seeds", str(error)) from error
     if count > TASKS_MAX:
-        raise BadInput(f"--seeds: {seeds!r} holds more than {TASKS_MAX:,} seeds")
+        raise BadOption("--seeds", f"{seeds!r} holds more than {TASKS_MAX:,} seeds")
     matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **chosen.given)
     check_matrix(matrix)
     spec = Spec(

@@ -59,12 +59,11 @@ class ClientLog:
         """Record a request and its result: ``came`` holds the reply, or why none arrived."""
         if not self._is_open:
             return
-        node = message.target
-        attempt = Attempt(client=message.source, node=node, departed=sent)
+        attempt = Attempt(client=message.source, node=message.target, departed=sent)
         if isinstance(came, Message):
             attempt.returned, attempt.answer = now, answer_of(came)
         else:
-            attempt.answer = came.removeprefix(f"{node}: ").removeprefix(f"{node} ")
+            attempt.answer = came
         try:
             self._file.write(_ENCODER.encode(attempt) + b"\n")
         except OSError:

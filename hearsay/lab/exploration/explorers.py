@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, TypeAlias
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadOption
 from hearsay.base.names import MS
 from hearsay.base.seeds import derive
 from hearsay.base.spelling import not_one_of
@@ -47,7 +47,7 @@ def explorer_of(name: str) -> Explorer:
     try:
         return EXPLORERS[name]
     except KeyError:
-        raise BadInput(f"--explore: {not_one_of(name, EXPLORERS)}") from None
+        raise BadOption("--explore", not_one_of(name, EXPLORERS)) from None
 
 
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:

@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadOption
 from hearsay.base.names import MS, SECOND, US
 from hearsay.base.seeds import derive
 from hearsay.driver.planning import apply_schedule, plan_faults
@@ -88,7 +88,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     """
     for option in OPTIONS.values():
         if option.only_live and given.get(option.field):
-            raise BadInput(f"--{option.name}: simulated runs do not have this option")
+            raise BadOption(f"--{option.name}", "simulated runs do not have this option")
     rng = derive(seed, "swarm")
     # Everything is always drawn in the same order, so that setting one option changes no other.
     election_ms = rng.choice(ELECTIONS_MS)

@@ -18,12 +18,14 @@ def ran(
     *,
     faults: tuple[str, ...] = (),
     sentence: str = "",
+    cause: str = "",
     run: str = "",
 ) -> Ran:
     return Ran(
         task=number,
         verdict=verdict,
         sentence=sentence or f"{verdict.capitalize()}: so it is",
+        cause=cause,
         found=found,
         faults=faults,
         run=run,

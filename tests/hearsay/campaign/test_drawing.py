@@ -258,7 +258,7 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
 
 
 def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
-    missing = ran(0, "environment", sentence="The environment failed: try: apt install store")
+    missing = ran(0, "environment", cause="try: apt install store")
     with pytest.raises(CannotRun) as stuck:
         conducted(tmp_path, lambda number: replace(missing, task=number, is_bad_input=True))
     assert isinstance(stuck.value.error, BadInput)

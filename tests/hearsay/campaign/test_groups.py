@@ -29,13 +29,13 @@ def test_one_signature_is_one_group_whatever_faults_shrinking_kept() -> None:
 
 
 def test_a_drawn_run_that_is_inconclusive_is_reported() -> None:
-    hung = ran(0, "disturbed", sentence="Inconclusive: nothing to check: no reads")
+    hung = ran(0, "disturbed", cause="nothing to check")
     assert shown(hung, ran(1, "unharmed")) == [("disturbed: nothing to check", [0])]
 
 
 def test_proven_failures_come_before_what_is_unknown() -> None:
-    inconclusive = ran(0, "inconclusive", sentence="Inconclusive: time limit: 60 s were not enough")
-    other = ran(1, "inconclusive", sentence="Inconclusive: time limit: 61 s were not enough")
+    inconclusive = ran(0, "inconclusive", cause="time limit")
+    other = ran(1, "inconclusive", cause="time limit")
     assert shown(inconclusive, other, failing(2)) == [
         ("raft: two leaders", [2]),
         ("inconclusive: time limit", [0, 1]),
@@ -72,8 +72,8 @@ def test_only_live_failures_are_run_again_and_rated() -> None:
 
 
 def test_a_system_that_never_starts_makes_one_group() -> None:
-    said = "The environment failed: n0 ended; see runs/{}/server.log"
-    broken = (ran(n, "environment", sentence=said.format(n)) for n in range(3))
+    said = "n0 ended; see runs/{}/server.log"
+    broken = (ran(n, "environment", cause=said.format(n)) for n in range(3))
     assert [group.signature for group in group_findings(findings(*broken))] == [
-        "environment: n0 ended"
+        "environment: # ended; see runs/#/server.log"
     ]

@@ -41,7 +41,7 @@ from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
 from tests.supervised import require_supervisor
 
-pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module"), pytest.mark.deep]
 
 SETTLED_S = 60.0
 
@@ -148,7 +148,6 @@ FOUND = {
 }
 
 
-@pytest.mark.deep
 async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watched) -> None:
     system = cluster.system
     for fault, last_words in ENDING:

@@ -31,7 +31,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, workload_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
 from hearsay.workloads.generators.base import Context
-from hearsay.workloads.options import BadOption
+from hearsay.workloads.options import BadSetting
 from tests.commands import hearsay_here
 
 SOURCE = """
@@ -342,5 +342,5 @@ class Typed(Workload):
 def test_options_have_their_declared_types() -> None:
     given = settings(Typed(), ["share=0.25", "is_strict=yes", "prefix=7"])
     assert vars(workload(Typed(), given)) == {"share": 0.25, "is_strict": True, "prefix": "7"}
-    with pytest.raises(BadOption, match=r"share: 1\.5 is not in the range 0 to 1"):
+    with pytest.raises(BadSetting, match=r"share: 1\.5 is not in the range 0 to 1"):
         settings(Typed(), ["share=1.5"])

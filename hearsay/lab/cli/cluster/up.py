@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput, BadOption, ExitCode
 from hearsay.base.files import replace_file, writing
 from hearsay.base.names import NodeId
 from hearsay.base.operating_system import require_linux
@@ -53,7 +53,7 @@ def up(
     """
     require_linux()
     if bug is not None and bug not in CATALOGUE:
-        raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
+        raise BadOption("--bug", not_a_bug(bug, CATALOGUE))
     with writing(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:

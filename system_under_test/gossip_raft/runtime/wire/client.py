@@ -129,11 +129,11 @@ class Connections:
         try:
             answer = self.codec.decode(await peer.call(request, timeout_s))
         except grpc.aio.AioRpcError as error:
-            raise NoAnswer(f"{message.target}: {error.code().name}: {error.details()}") from error
+            raise NoAnswer(f"{error.code().name}: {error.details()}") from error
         except CodecError as error:
-            raise NoAnswer(f"{message.target}: {error}") from error
+            raise NoAnswer(str(error)) from error
         if answer.request != message.request or answer.source != message.target:
-            raise NoAnswer(f"{message.target}: the reply has the wrong request ID or sender")
+            raise NoAnswer("the reply has the wrong request ID or sender")
         return answer
 
     async def close(self) -> None:
@@ -254,8 +254,8 @@ class SessionRunner:
         came: Message | str = "gave no answer in time"
         try:
             came = answer = await self._connections.ask(message, timeout_s)
-        except NotConnected as error:
-            came = str(error)
+        except NotConnected:
+            came = "cannot be reached"
             self._obey(self.session.undelivered(message.request, self._clock.now()))
         except NoAnswer as error:
             came = str(error)

@@ -36,7 +36,7 @@ def test_attempts_are_read_back_on_the_clock_of_the_journal(tmp_path: Path) -> N
     log.record_attempt(QUESTION, 1_100, 1_300, answer(NotLeader(NodeId("n0"))))
     values = Values(LogIndex(1), Consistency.LINEARIZABLE, (None,))
     log.record_attempt(QUESTION, 1_400, 1_500, answer(values))
-    log.record_attempt(QUESTION, 1_600, 1_900, "n1 cannot be reached")
+    log.record_attempt(QUESTION, 1_600, 1_900, "cannot be reached")
     log.close()
     path.write_bytes(path.read_bytes() + b'{"client":"p3","no')
     assert read_attempts(path, 1_000) == [

@@ -27,6 +27,8 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.records import at, record
 
+pytestmark = pytest.mark.deep
+
 NODES = A, B, C = tuple(NodeId(name) for name in "abc")
 
 BEHIND = "it has entries up to 5 of term 2, a up to 9 of term 2"

@@ -17,6 +17,8 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from tests.sampling import deep_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 
+pytestmark = pytest.mark.deep
+
 SEEDS = range(12)
 
 

@@ -17,7 +17,7 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import caught_live, hearsay, hearsay_here
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
 @pytest.fixture(scope="module")
@@ -72,7 +72,6 @@ def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
     assert first.schedule == second.schedule
 
 
-@pytest.mark.deep
 def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     store: Path, live: RunDirectory
 ) -> None:
@@ -96,7 +95,6 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     assert len(calls_of(RunStore(store).find("latest"))) <= 12
 
 
-@pytest.mark.deep
 def test_live_trials_take_over_if_no_simulated_run_fails(
     live: RunDirectory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,7 +103,6 @@ def test_live_trials_take_over_if_no_simulated_run_fails(
     assert "after 1 trial" in done.stdout, done
 
 
-@pytest.mark.deep
 def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
     options = ("--seeds", "1", "--time", "5", "--jobs", "1", "--keep", "--store", tmp_path)
     kept = hearsay_here("simulate", *options)

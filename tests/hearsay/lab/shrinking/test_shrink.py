@@ -58,6 +58,8 @@ from hearsay.workloads.generators.combinators import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
 from tests.zoo.command import SHRUNK
 
+pytestmark = pytest.mark.deep
+
 
 @cache
 def planted() -> Simulated:
@@ -121,7 +123,6 @@ def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> Timed:
     return Timed(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
 
 
-@pytest.mark.deep
 def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails() -> None:
     calls = [event for event in planted().events if isinstance(event, Invoked)]
     assert len(calls) >= 300
@@ -166,7 +167,6 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
         assert failure not in failures_in(simulate(plan).verdicts(Budget()))
 
 
-@pytest.mark.deep
 def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     plan = written_down()
     end = round(plan.options.time_s * 1e9)
@@ -175,7 +175,6 @@ def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     assert again == before
 
 
-@pytest.mark.deep
 def test_final_reads_are_shrunk_and_told_like_other_calls() -> None:
     plan = with_final_reads(RunOptions(seed=1, time_s=3.0, faults=(), bug="stale-read"))
     best = search_from(simulate(plan)).best

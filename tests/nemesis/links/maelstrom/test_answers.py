@@ -6,13 +6,25 @@ import json
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
 from hearsay.checker.answers import MalformedAnswer, check_answers
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, combine
 from hearsay.driver.system_file import with_defaults
-from hearsay.histories.call import Add, Append, Call, GenerateId, Ok, Outcome, Read, Txn, Write
+from hearsay.histories.call import (
+    Add,
+    Append,
+    Call,
+    GenerateId,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+    Txn,
+    Write,
+)
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
@@ -90,10 +102,11 @@ def test_any_json_is_an_identifier() -> None:
     assert drawn('{"a": 1, "b": 2}') == drawn('{"b": 2, "a": 1}')
 
 
-@pytest.mark.parametrize(("reason", "kind"), [("MalformedAnswer: x", Invalid), ("x", Valid)])
-def test_one_malformed_answer_makes_a_run_invalid(reason: str, kind: type) -> None:
-    history = parse_history(f"0: read x -> 1 [0, 1]\n0: read x: unknown ({reason}) [2, ?]")
-    assert isinstance(check_answers(history), kind)
+@pytest.mark.parametrize(("is_malformed", "kind"), [(True, Invalid), (False, Valid)])
+def test_one_malformed_answer_makes_a_run_invalid(is_malformed: bool, kind: type) -> None:
+    answered, other = parse_history("0: read x -> 1 [0, 1]\n0: read x: unknown (x) [2, ?]").ops
+    other = replace(other, outcome=Indeterminate("x", is_malformed=is_malformed))
+    assert isinstance(check_answers(History((answered, other))), kind)
 
 
 def options_of(workload: str, **typed: object) -> RunOptions:

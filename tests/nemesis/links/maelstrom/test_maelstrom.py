@@ -122,7 +122,8 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
         client = system.client(PROCESS, 0)
         outcome = await client.call(Read("k0"))
         assert isinstance(outcome, Indeterminate)
-        assert outcome.reason.startswith("MalformedAnswer: n0 answered 'read' with {")
+        assert outcome.is_malformed
+        assert outcome.reason.startswith("n0 answered 'read' with {")
         assert outcome.reason.endswith("but it lacks the field 'value'")
         await client.close()
         assert system.guarded.wrong is None, "the client is right"

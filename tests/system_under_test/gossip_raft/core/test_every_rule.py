@@ -34,6 +34,8 @@ from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
 from tests.zoo.command import TRANSCRIPTS
 
+pytestmark = pytest.mark.deep
+
 Rule = Callable[..., Any]
 
 CALLS_MAX = 20_000
@@ -259,7 +261,6 @@ def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
     return False
 
 
-@pytest.mark.deep
 def test_the_correct_rules_change_nothing_and_the_broken_ones_answer_otherwise() -> None:
     assert set(broken_rules()) == set(differing())
 

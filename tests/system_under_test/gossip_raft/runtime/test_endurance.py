@@ -7,7 +7,7 @@ import pytest
 from hearsay.checker.verdict import Valid
 from tests.system_under_test.gossip_raft.runtime.endurance import endure
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
 async def test_a_cluster_that_is_killed_damaged_and_robbed_loses_nothing(tmp_path: Path) -> None:

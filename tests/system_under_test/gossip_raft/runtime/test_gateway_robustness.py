@@ -23,6 +23,8 @@ from tests.processes import TIMEOUT_S
 from tests.system_under_test.gossip_raft.runtime.gateway.test_gateway import unexpected
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
+pytestmark = pytest.mark.deep
+
 Served = tuple[LiveCluster, httpx.AsyncClient]
 
 
@@ -107,7 +109,6 @@ async def test_a_gateway_that_cannot_start_says_why(lone: Served, tmp_path: Path
         await second.start()
 
 
-@pytest.mark.deep
 @pytest.mark.live
 async def test_a_slow_commit_is_504(tmp_path: Path) -> None:
     async with (
@@ -129,7 +130,6 @@ async def test_a_slow_commit_is_504(tmp_path: Path) -> None:
         await put_until_done(http)
 
 
-@pytest.mark.deep
 @pytest.mark.live
 async def test_without_a_majority_nothing_is_executed_and_503_says_so(tmp_path: Path) -> None:
     async with (

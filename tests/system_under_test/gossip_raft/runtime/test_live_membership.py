@@ -37,7 +37,7 @@ from tests.system_under_test.gossip_raft.runtime.live import (
     live_cluster,
 )
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 N3 = NodeId("n3")
 TIME_S = 30.0

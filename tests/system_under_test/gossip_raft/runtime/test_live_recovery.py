@@ -22,7 +22,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.failing_files import small_file_system
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 SMALL = {"snapshot_entries_max": 20, "log_keep": 5, "snapshot_chunk_bytes": 200}
 N2 = NodeId("n2")
@@ -75,7 +75,6 @@ async def test_a_killed_follower_catches_up_by_a_snapshot_while_writes_go_on(
         assert len(list((tmp_path / node).glob("snapshot-*"))) == 1
 
 
-@pytest.mark.deep
 async def test_a_node_without_its_disk_rejoins_and_counts_again(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, timing=SMALL) as cluster:
         await write(cluster, 1, 40)

@@ -49,6 +49,8 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
     start_server,
 )
 
+pytestmark = pytest.mark.deep
+
 TIMEOUT = Nanos(3_000_000_000)
 """A time-out that outlasts any stall of a busy machine. Only tests of deadlines wait it out."""
 
@@ -154,7 +156,6 @@ async def test_replies_may_overtake_each_other(ends: tuple[End, End]) -> None:
         assert (await n0.next()).request == request
 
 
-@pytest.mark.deep
 async def test_a_question_without_answer_is_forgotten_at_its_deadline_but_a_pull_may_wait(
     ends: tuple[End, End],
 ) -> None:
