@@ -10,6 +10,8 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from tests.sampling import deep_after
 
+pytestmark = pytest.mark.deep
+
 
 @pytest.mark.parametrize(
     ("bug", "names"),

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import numpy as np
+import pytest
 
 from hearsay.checker.base import never
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import Graph, on_cycles
 from hearsay.checker.transactions.kernels import RW, WR, WW
 from hearsay.checker.transactions.options import DEFAULT_MODELS
+
+pytestmark = pytest.mark.deep
 
 
 def _graph(txns: int, edges: list[tuple[int, int, int]]) -> Graph:

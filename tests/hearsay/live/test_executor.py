@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from hearsay import Settling
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import ANSWER_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
@@ -24,7 +24,6 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.fault import HealAll
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
@@ -117,15 +116,15 @@ async def campaign(
         ),
         Calls(tuple(calls)),
         lambda _: Calls((Write("last", 1),)),
-        [FaultTime(Nanos(0), Nanos(MS))],
+        [FaultTime(Nanos(0), Nanos(60 * SECOND))],
     )
-    kill = Timed(at_ns=Nanos(0), duration_ns=Nanos(MS), fault=Kill(Leader()))
-    heal = Timed(at_ns=Nanos(MS), duration_ns=Nanos(0), fault=HealAll())
+    # A fault whose time is over before it can begin would be skipped.
+    kill = Timed(at_ns=Nanos(0), duration_ns=Nanos(60 * SECOND), fault=Kill(Leader()))
     with JournalWriter(path) as journal:
         live = LiveRun(
             driver=driver,
             system=cast("LiveSystem", System(error)),
-            schedule=Schedule(steps=(kill, heal)),
+            schedule=Schedule(steps=(kill,)),
             journal=journal,
             clock=RunClock(),
             rng=random.Random(1),

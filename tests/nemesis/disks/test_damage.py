@@ -42,7 +42,7 @@ from tests.commands import hearsay_here
 from tests.processes import ROOT
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 SYSTEM = ROOT / "tests" / "system_under_test" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
@@ -154,7 +154,6 @@ async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> Non
         assert await system.read(0) != tuple(ELEMENTS)
 
 
-@pytest.mark.deep
 async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=3, checksums="no") as system:
         for fault in (FlipBit(Named((NodeId("n1"),))), RestoreFile(All()), ZeroBlock(AnyNode())):
@@ -184,7 +183,6 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
         assert await system.read(0) == ()
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("fault", "outcome", "state"),
     [
@@ -237,7 +235,6 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
         assert await system.read(0) == (*ELEMENTS, 51)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("checksums", "code", "said"),
     [("no", 1, "started despite its damaged files"), ("yes", 0, "refused to start")],

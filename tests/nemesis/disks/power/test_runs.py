@@ -25,6 +25,8 @@ from tests.processes import ROOT
 from tests.system_under_test.gossip_raft.runtime.disk.test_storage import Opened
 from tests.system_under_test.sets_on_disk import system as on_disk
 
+pytestmark = pytest.mark.deep
+
 OUTAGE = LosePower(All())
 
 
@@ -35,7 +37,6 @@ def _supervisor() -> None:
 
 
 @pytest.mark.live
-@pytest.mark.deep
 async def test_all_nodes_lose_what_they_had_not_synced_before_a_kill(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=2, faults=[OUTAGE], syncs="no") as system:
         await system.nodes.kill(NodeId("n0"))
@@ -74,7 +75,6 @@ def test_a_schedule_chooses_what_survives() -> None:
 
 
 @pytest.mark.live
-@pytest.mark.deep
 @pytest.mark.parametrize("syncs", [True, False])
 def test_a_run_catches_a_store_that_does_not_sync(tmp_path: Path, *, syncs: bool) -> None:
     done = hearsay_here(
@@ -86,7 +86,6 @@ def test_a_run_catches_a_store_that_does_not_sync(tmp_path: Path, *, syncs: bool
 
 
 @pytest.mark.live
-@pytest.mark.deep
 def test_the_built_in_node_makes_a_record_whose_sync_failed_durable_at_its_start(
     tmp_path: Path,
 ) -> None:

@@ -27,7 +27,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
 def state(pid: int) -> str:
@@ -65,7 +65,6 @@ async def test_a_cluster_keeps_what_it_acknowledged_when_its_leader_is_killed(
         assert last.reason == "shut down"
 
 
-@pytest.mark.deep
 async def test_a_paused_leader_is_replaced_and_comes_back(tmp_path: Path) -> None:
     async with live_cluster(tmp_path) as cluster:
         await cluster.write(Put("x", 1))
@@ -125,7 +124,6 @@ def lone(directory: Path, address: str, **changes: Any) -> NodeProcess:
     return NodeProcess("test", replace(spec, **changes), lambda death: pytest.fail(str(death)))
 
 
-@pytest.mark.deep
 async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     port = ReservedPort()
     first = lone(tmp_path / "first", port.address)
@@ -149,7 +147,6 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
         await first.start()
 
 
-@pytest.mark.deep
 async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
     node = lone(tmp_path / "n0", "127.0.0.1:0", bug="forgets-vote")
     for incarnation in (1, 2):

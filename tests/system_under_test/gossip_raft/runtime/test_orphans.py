@@ -9,7 +9,7 @@ import pytest
 
 from tests.processes import wait_until_dead
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 PARENT = """
 import asyncio, sys

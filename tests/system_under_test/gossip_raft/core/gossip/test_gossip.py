@@ -27,6 +27,8 @@ from tests.system_under_test.gossip_raft.watched import (
     done,
 )
 
+pytestmark = pytest.mark.deep
+
 
 def settled(nodes: int, seed: int = 1, **node: int | str | None) -> WatchedCluster:
     cluster = WatchedCluster(nodes, seed, node)

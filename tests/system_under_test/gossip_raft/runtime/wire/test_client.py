@@ -51,6 +51,8 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
 from hearsay.system_under_test.processes.ports import ReservedPort
 
+pytestmark = pytest.mark.deep
+
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))
 RESULTS = Results(Position(Term(1), LogIndex(2)), (Executed(),))
