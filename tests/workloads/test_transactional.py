@@ -10,7 +10,7 @@ from tests.hearsay.memory_cluster import Manners, run_in_memory
 
 
 def test_the_element_that_aborts_a_transaction_fits_in_a_signed_64_bit_integer() -> None:
-    settings = {"refused-percent": 50}
+    settings: dict[str, int | str] = {"refused-percent": 50}
     options = RunOptions(seed=1, workload="append", faults=(), time_s=1, workload_options=settings)
     history = pair(run_in_memory(options, Manners()))
     steps = [step for op in history if isinstance(op.call, Txn) for step in op.call.micro]

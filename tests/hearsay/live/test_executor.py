@@ -24,6 +24,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.fault import HealAll
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
@@ -120,11 +121,12 @@ async def campaign(
     )
     # A fault whose time is over before it can begin would be skipped.
     kill = Timed(at_ns=Nanos(0), duration_ns=Nanos(60 * SECOND), fault=Kill(Leader()))
+    heal = Timed(at_ns=Nanos(60 * SECOND), duration_ns=Nanos(0), fault=HealAll())
     with JournalWriter(path) as journal:
         live = LiveRun(
             driver=driver,
             system=cast("LiveSystem", System(error)),
-            schedule=Schedule(steps=(kill,)),
+            schedule=Schedule(steps=(kill, heal)),
             journal=journal,
             clock=RunClock(),
             rng=random.Random(1),
