@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -38,6 +38,8 @@ class Inconsistent:
     """
 
     reason: str
+    answer: str = field(default="", kw_only=True)
+    """The printed answer that ``Model.apply`` gives instead, if that is the whole reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,11 +187,11 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
         got = frozenset(got)
     if identity(got) == identity(right):
         return None
-    said = f"the model answers {abridge(right)}"
+    said = f"the model would answer {abridge(right)}"
     is_long = isinstance(right, tuple | frozenset) and len(right) > WHOLE_MAX
     if is_long and isinstance(got, tuple | frozenset):
-        said += f", but this answer {describe_difference(got, right)}"
-    return Inconsistent(said)
+        return Inconsistent(f"{said}, but this answer {describe_difference(got, right)}")
+    return Inconsistent(said, answer=abridge(right))
 
 
 class ValueModel(Protocol):

@@ -68,10 +68,13 @@ class Anomaly:
             show it instead.
         explanation: One sentence for a person, naming processes, values and times.
         headline: The same in a few words, if ``explanation`` is too long for a title.
-        diagnosis: The cause inside the cluster, if the nodes' traces prove it.
+        why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
+        diagnosis: The cause inside the cluster, as far as the run's records show it.
+        hint: The likely mistake, if the anomaly looks like a common one.
         rule: The broken rule according to ``diagnosis``, if more specific than the rule for
             ``kind``.
         details: Extra lines for the report, such as the events involved or the possible states.
+        has_legend: True if ``details`` begin by naming the operations: "T1 = op 17, ...".
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
             set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
@@ -107,7 +110,10 @@ class Anomaly:
     logs: TwoLogs | None = None
     given: str = ""
     headline: str = ""
+    why: str = ""
     diagnosis: str = ""
+    hint: str = ""
+    has_legend: bool = False
     rule: str = ""
     until: int | None = None
 
@@ -244,7 +250,7 @@ def conclude(
     It is invalid if there is an anomaly, inconclusive if no answer was used, and valid otherwise.
 
     Args:
-        found: All anomalies; the first ``SHOWN_MAX`` of each kind are kept, the others are counted.
+        found: All anomalies; the earliest ``SHOWN_MAX`` of each kind are kept, the rest counted.
         observed: The answers that the checker used, and those that it left out.
         note: Further text for the verdict's note, such as "5 accounts".
         undecided: Why a part could not be judged; it is the verdict if nothing was found.
@@ -296,7 +302,8 @@ def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verd
 
 def _first_of_each(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
     shown = Counter[tuple[str, str]]()
-    for anomaly in found:
+    # Operations are numbered in order of time, so this keeps the earliest.
+    for anomaly in sorted(found, key=lambda each: max(each.evidence, default=-1)):
         shown[anomaly.kind, anomaly.symptom] += 1
         if shown[anomaly.kind, anomaly.symptom] <= SHOWN_MAX:
             yield anomaly

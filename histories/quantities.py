@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from types import MappingProxyType
-from typing import Final
+from typing import Final, TypeVar
 
 from hearsay.base.names import SECOND
 
@@ -58,8 +58,8 @@ def counted_phrase(number: int, plural: str) -> str:
 
 
 def how_often(times: int) -> str:
-    """Return how often something happened: "never", "once", "2 times"."""
-    return {0: "never", 1: "once"}.get(times, f"{times:,} times")
+    """Return how often something happened: "never", "once", "twice", "3 times"."""
+    return {0: "never", 1: "once", 2: "twice"}.get(times, f"{times:,} times")
 
 
 def seconds(at: int) -> str:
@@ -86,8 +86,10 @@ UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns"
 _OUR_ERA: Final = 10**9, 4 * 10**9
 """The seconds from 1970 to the years 2001 and 2096."""
 
-_YEARS_NS: Final = 10**17
-"""About three years.  Larger times are read as wall-clock times, and shifted to begin at 0."""
+_START_MAX_NS: Final = 600 * 10**9
+"""A history that begins later than this does not count its times from its own start."""
+
+Number = TypeVar("Number", int, float)
 
 
 def guess_unit(times: Sequence[float]) -> str | None:
@@ -107,7 +109,16 @@ def guess_unit(times: Sequence[float]) -> str | None:
 
 
 def in_nanoseconds(times: Sequence[float], unit: str) -> list[int]:
-    """Convert finite times from ``unit``; shift wall-clock and negative times to begin at 0."""
-    nanos, earliest = UNITS[unit], min(times)
-    origin = 0 if 0 <= earliest * nanos < _YEARS_NS else earliest
+    """Convert finite times from ``unit``, and count them from the start; see ``origin_of``."""
+    nanos = UNITS[unit]
+    origin = origin_of(min(times), nanos)
     return [round((time - origin) * nanos) for time in times]
+
+
+def origin_of(earliest: Number, nanos: int = 1) -> Number | int:
+    """Return the time that counts as 0 in a history, whose unit of time has this many ``nanos``.
+
+    Times that begin near 0 stay as they are.  Others are those of a wall clock or of a machine's
+    uptime, and count from the ``earliest``.
+    """
+    return 0 if 0 <= earliest * nanos < _START_MAX_NS else earliest

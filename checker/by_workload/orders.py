@@ -247,6 +247,6 @@ def _reversed(op: Op, missed: Op, latest: Op) -> Anomaly:
         "causal-reverse",
         "Jepsen, causal-reverse",
         (op, missed, latest),
-        f"process {op.process} saw the write of process {latest.process} but not that of process "
-        f"{missed.process}, although the missed write had ended before the seen one began",
+        f"process {op.process} saw the write of op {latest.index} but not that of op"
+        f" {missed.index}, which had ended before the other began",
     )

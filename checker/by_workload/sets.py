@@ -100,7 +100,7 @@ class SetFullChecker:
                 if each.has_lost(element):
                     found.append(each.lost(element))
                     continue
-                stale += [(each, element, read) for read in each.missed(element)[-1:]]
+                stale += [(each, element, read) for read in each.missed(element)[:1]]
                 if not each.finals and not self.linearizable:
                     tally.left_out["elements whose set had no final read"] += 1
                 elif element.seen:
@@ -176,7 +176,7 @@ class _Set:
             read = next(op for op in self.missed(element) if op.index > last_seen)
             end = "and no later read has it"
         value, key = describe_value(element.value), describe_key(self.key)
-        headline = f"Lost element of {key}: {value} had been added, but went missing for good"
+        headline = f"Lost element of {key}: {value} had been added, but is missing in the end"
         lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
         if lacking and (self.was_quiet or len(lacking) < len(self.finals)):
             headline += f" at {list_names(lacking)}"

@@ -48,6 +48,7 @@ from hearsay.checker.verdict import (
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
+from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import format_count
 
 _ADVICE: Final = (
@@ -62,10 +63,14 @@ Violation: TypeAlias = Callable[[Budget], Anomaly]
 
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
-    """One key's problem (None if it is linearizable), and the name of the algorithm used."""
+    """One key's problem (None if it is linearizable), and the name of the algorithm used.
+
+    ``at`` is about when a violation became visible.
+    """
 
     problem: Violation | Inconclusive | None
     engine: str
+    at: int = 0
 
 
 Each: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterable[KeyVerdict]]
@@ -146,7 +151,8 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
             judge = partial(_judge_guarded, parts, known, more, small_ops_max)
             judged |= dict(zip(hard, each(judge, hard), strict=True))
             hard = _undecided(hard, judged)
-    violations = {key: it for key in parts if callable(it := judged[key].problem)}
+    in_time = sorted(parts, key=lambda key: judged[key].at)  # Only the first few are explained.
+    violations = {key: it for key in in_time if callable(it := judged[key].problem)}
     anomalies = _explained(history, violations, parts, known, budget)
     return _summary(history, [judged[key] for key in parts], anomalies)
 
@@ -234,7 +240,8 @@ def _judge_near_linear(
         elif isinstance(answer, PatternCounterexample):
             within, core = ([among[row] for row in rows] for rows in (answer.evidence, answer.core))
             violation = partial(explain, key, parts[key], None, model, within=within, core=core)
-            judged[key] = KeyVerdict(violation, NEAR_LINEAR)
+            at = max((op.completed for op in core if op.completed != FOREVER), default=0)
+            judged[key] = KeyVerdict(violation, NEAR_LINEAR, at)
     return judged
 
 
@@ -261,7 +268,7 @@ def _judge(
             return KeyVerdict(None, engine)
         case SearchCounterexample():
             tell = explain_by_states if isinstance(model, Guarded) else explain
-            return KeyVerdict(partial(tell, key, part, found, model), engine)
+            return KeyVerdict(partial(tell, key, part, found, model), engine, found.op.completed)
         case Undecided(cause=cause, at=at, configurations=configurations):
             op = next(op for op in ops if op.index == at)
             what = (

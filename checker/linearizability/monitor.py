@@ -155,8 +155,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     where = f"key {describe_key(key)}: " if key else ""
     states = ", or ".join(end.state for end in counterexample.dead_ends)
     reasons = tuple(
-        f"possible state {end.state} does not fit the answer: {end.reason}"
-        for end in counterexample.dead_ends
+        f"in the possible state {end.state}: {end.reason}" for end in counterexample.dead_ends
     )
     return Anomaly(
         kind=KIND,

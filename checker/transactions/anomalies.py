@@ -23,6 +23,8 @@ from hearsay.checker.transactions.kernels import (
     INCOMPATIBLE,
     INTERMEDIATE,
     INTERNAL,
+    PROCESS,
+    REALTIME,
     RW,
     WR,
 )
@@ -80,7 +82,7 @@ _TITLES: Final[Mapping[str, str]] = MappingProxyType(
     {
         "G0": "transactions overwrote each other in a cycle",
         "G1c": "transactions form a cycle in which each saw or replaced a write of the one before",
-        "G-single": "a transaction missed a write that came before it",
+        "G-single": "a transaction missed a write that must precede it",
         "G-cursor": "a lost update of one key",
         "G-nonadjacent": "transactions saw writes in orders that contradict each other",
         "G2-item": "transactions fit no order: they form a cycle in which each precedes the next",
@@ -141,6 +143,7 @@ class Finding:
             cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
             elements=self.elements,
             headline=self.headline,
+            has_legend=bool(self.txns and self.details),
         )
 
 
@@ -187,19 +190,34 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
     If the cycle's last step is its only rw edge, say which read missed which write.
     """
     first, *_, missed = cycle.steps
-    if [step.kind for step in cycle.steps].count(RW) == 1 and missed.kind == RW:
+    if _is_one_miss(cycle):
         reader, writer = name(missed.src), name(missed.dst)
         what, _ = words.describe_miss(missed, reader, "it" if reader == writer else writer)
         if len(cycle.steps) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
-        before = " before" if reader == writer else ", although that write preceded the read"
-        return f"{what}{before}{' (in real time)' if cycle.name.endswith('-realtime') else ''}"
+        return f"{what}, although {_why_first(cycle, words)}"
     title = title_of(cycle.name)
     if cycle.name.endswith("-process"):
         title += ", given the order within each process"
     if cycle.name.endswith("-realtime"):
         title += ", given their real-time order"
     return title
+
+
+def _is_one_miss(cycle: Cycle) -> bool:
+    return [step.kind for step in cycle.steps].count(RW) == 1 and cycle.steps[-1].kind == RW
+
+
+def _why_first(cycle: Cycle, words: Words) -> str:
+    """Say why the write that the last step of a cycle misses must precede the read."""
+    first = cycle.steps[0]
+    if all(step.kind == REALTIME for step in cycle.steps[:-1]):
+        return "the writer had finished before the reader began"
+    if all(step.kind == PROCESS for step in cycle.steps[:-1]):
+        return "the same process had made that write before"
+    if len(cycle.steps) == 2:
+        return f"the reader's own write to {words.key(first.key)} follows the writer's"
+    return "other dependencies put the writer before the reader"
 
 
 def _headline(cycle: Cycle, words: Words) -> str:
@@ -212,10 +230,10 @@ def _headline(cycle: Cycle, words: Words) -> str:
         )
         return (
             f"Lost update on {key}: {words.processes(missed.src)} read {seen} and wrote {key}, "
-            f"without having seen what {words.processes(missed.dst)} wrote in between"
+            f"on top of a write of {words.processes(missed.dst)} that it had not seen"
         )
     sentence = _sentence(cycle, words, words.processes)
-    if sentence.startswith("process "):
+    if _is_one_miss(cycle):
         return sentence
     keys = dict.fromkeys(words.key(step.key) for step in cycle.steps if step.key >= 0)
     where = f" on {join_names(tuple(keys))}" if keys else ""

@@ -186,12 +186,12 @@ class Words:
         return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
 
     def dependency(self, step: Step, names: Sequence[str]) -> str:
-        """Explain one edge of a cycle in a sentence: ``T1 came before T2: ...``.
+        """Explain one edge of a cycle in a sentence: ``T1 must precede T2: ...``.
 
         ``names`` has the labels for the earlier and the later transaction.
         """
         one, other = names
-        begin = f"{one} came before {other}: "
+        begin = f"{one} must precede {other}: "
         if step.kind in (WW, WW_INFERRED):
             return begin + self._overwrote(step, one, other)
         if step.kind == WR:

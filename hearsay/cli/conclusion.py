@@ -11,21 +11,15 @@ from hearsay.base.errors import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.cli.terminal import screen_width
 from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.report.text import (
     COLOURS,
-    FAULTS_MAX,
-    SCREEN_ROWS,
     failure_lines,
     fault_lines,
     figure_lines,
-    omission_lines,
     reason_lines,
-    scope_lines,
 )
-from hearsay.report.wording import in_rows, rows_of
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.verdict_file import sentence, word
 
@@ -33,33 +27,22 @@ from hearsay.runs.verdict_file import sentence, word
 def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> ExitCode:
     """Print a summary of a run, and return its exit code.
 
-    ``more`` holds extra lines to print at the end.  For an invalid run, the output is cut to fit on
-    one screen; ``hearsay explain`` prints the full details.
+    ``more`` holds extra lines to print at the end.  Of an invalid run only the first violation is
+    shown; ``hearsay explain`` prints the full details.
     """
-    verdict = run.overall
-    is_invalid = isinstance(verdict, Invalid)
-    width = screen_width(console)
-    counts = [_statistics_line(run), *figure_lines(run.figures)]
-    counts += [] if is_invalid else reason_lines(reasons_of(run.history))
-    vain = list(fault_lines(run.events, 1 if is_invalid else FAULTS_MAX))
-    warnings = [f"warning: {warning}" for warning in run.warnings]
+    verdict, path = run.overall, shlex.quote(str(run.path))
+    counts, warnings = [_statistics_line(run)], [f"warning: {it}" for it in run.warnings]
+    if not isinstance(verdict, Invalid):
+        counts += [*figure_lines(run.figures), *reason_lines(reasons_of(run.history))]
+        warnings[:0] = fault_lines(run.events)
     said, style = style_verdict(verdict, sentence(verdict), run.options.bug)
-    if is_invalid:
-        vain, said = [in_rows(line, 1, width) for line in vain], in_rows(said, 4, width)
+    proof = failure_lines(run.verdicts, run.history, f"hearsay explain {path}")
     unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
-    proof, last = list(omission_lines(run.verdicts)), run.report_lines()
-    if not isinstance(verdict, Valid):
-        last.append(f"repeat  {run.command}")
-        scope = list(scope_lines(run.verdicts))
-        if is_invalid and len(scope) > 1:  # Some were not checked; ``explain`` has the whole list.
-            last[:0] = [in_rows(line, 1, width) for line in scope]
-        left = SCREEN_ROWS - rows_of(
-            [*counts, *vain, *warnings, said, *unsaved, *last, *more], width
-        )
-        others = f"hearsay explain {shlex.quote(str(run.path))}"
-        proof = failure_lines(run.verdicts, run.history, others, width=width, rows_max=left)
-    parts = (counts, ""), (vain + warnings, "yellow"), ([said], style), (proof, "")
-    for lines, colour in (*parts, (unsaved, "yellow"), (last, ""), (more, "")):
+    last = run.report_lines()
+    last += [f"log     hearsay log {path}"] if isinstance(verdict, Invalid) and run.path else []
+    last += [] if isinstance(verdict, Valid) else [f"repeat  {run.command}"]
+    parts = (counts, ""), (warnings, "yellow"), ([said], style), (proof, ""), (unsaved, "yellow")
+    for lines, colour in (*parts, (last, ""), (more, "")):
         for line in lines:
             console.print(line, style=colour)
     if run.incomplete is not None:

@@ -7,19 +7,32 @@ more than its history can say more, through its ``Inspector``.  This module does
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import combinations
+from operator import attrgetter
 from typing import Final, NamedTuple
 
-from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.anomalies import visible_at
+from hearsay.checker.answers import STRIKING_NS
+from hearsay.checker.linearizability.explanation.phrases import FROM_NOWHERE, FROM_THE_FUTURE, Acts
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Add, Append, Ok, Read, Txn, Write
+from hearsay.histories.beginning import first_seen
+from hearsay.histories.call import Add, Append, Ok, Read, Txn, Value, Write
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.messages import RecordedMessage, is_client
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import by_number, format_count, list_names, seconds
+from hearsay.histories.quantities import (
+    by_number,
+    describe_duration,
+    format_count,
+    how_often,
+    join_names,
+    list_names,
+    seconds,
+)
 
 
 class Diagnosis(NamedTuple):
@@ -43,14 +56,26 @@ class Diagnosis(NamedTuple):
 
 NOTHING: Final = Diagnosis()
 
+_UNWRITTEN: Final = frozenset(
+    {FROM_NOWHERE, FROM_THE_FUTURE, "garbage-read", "thin-air-read", "premature-read"}
+    | {"unexpected-element", "unexpected-entry", "unexpected-message"}
+)
+"""The kinds and symptoms of anomalies in which something was read that nobody had written."""
+
+_ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
+
 
 def add_diagnoses(
-    verdict: Verdict, diagnose: Callable[[Anomaly], Diagnosis], first: Anomaly | None = None
+    verdict: Verdict,
+    history: History,
+    diagnose: Callable[[Anomaly], Diagnosis],
+    first: Anomaly | None = None,
 ) -> Verdict:
     """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
     Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
-    back to that of its cause.
+    back to that of its cause.  It also says if no fault had begun by then, and gives a hint if the
+    anomaly looks like a common mistake.
 
     ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only gains
     the sentence. It may be a consequence of ``first``, and moving it back in time could make it
@@ -59,7 +84,7 @@ def add_diagnoses(
     if not isinstance(verdict, Invalid):
         return verdict
     diagnosed = (_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies)
-    return replace(verdict, anomalies=tuple(diagnosed))
+    return replace(verdict, anomalies=tuple(_before_faults(each, history) for each in diagnosed))
 
 
 def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
@@ -72,6 +97,64 @@ def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
         return NOTHING
     accused = (culprit.node,) if culprit.node and not anomaly.cycle else ()
     return _disturbed(history, culprit, answered, Acts(clock_for(ops))) or Diagnosis(nodes=accused)
+
+
+class LostAddition(NamedTuple):
+    """The ``element`` that ``add`` added, and that ``read`` lacks."""
+
+    element: Value
+    add: Op
+    read: Op
+
+
+def lost_addition(history: History, anomaly: Anomaly) -> LostAddition | None:
+    """Return the element that ``anomaly`` says is missing from a set at some node, if it does."""
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
+    match anomaly.kind, ops:
+        case "lost-element" | "stale-read", [Op(call=Add(element=element)) as add, *_, read]:
+            is_elsewhere = isinstance(read.call, Read) and read.node not in ("", add.node)
+            return LostAddition(element, add, read) if is_elsewhere else None
+        case _:
+            return None
+
+
+def diagnose_by_messages(
+    history: History, lost: LostAddition, messages: Iterable[RecordedMessage]
+) -> Diagnosis:
+    """Say what became of the messages that should have brought an element to a node.
+
+    ``messages`` must be all messages of the run.
+    """
+    node, element = lost.read.node, describe_value(lost.element)
+    received = [
+        message
+        for message in messages
+        if message.target == node and not is_client(message.source)
+        if lost.add.invoked <= message.departed <= lost.read.invoked
+    ]
+    sent = sorted((it for it in received if it.names(lost.element)), key=attrgetter("departed"))
+    if arrived := [it for it in sent if it.arrived and it.arrived < lost.read.invoked]:
+        came = f"from {arrived[0].source} at {seconds(arrived[0].arrived or 0)}"
+        said = f"{node} received a message that names {element} ({came}), before that read"
+        stop = latest_hit(
+            history.suffered, Effect.ENDS_PROCESS, node, lost.read.invoked, arrived[0].departed
+        )
+        return Diagnosis(f"{said}{stop and f', and was stopped in between ({stop})'}", (node,))
+    # The rest of a long message may have had the element, and a late one may have brought it.
+    if any(it.arrived and (it.is_cut or it in sent) for it in received):
+        return NOTHING
+    if not sent:
+        return Diagnosis(f"no message to {node} named {element} before that read", (node,))
+    whence = [f"by {it.source} at {seconds(it.departed)}" for it in sent]
+    if len(whence) > 2:
+        whence = [f"first {whence[0]}", f"last {whence[-1]}"]
+    dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
+    why = faults_of(history.suffered, node, sent[-1].departed)
+    return Diagnosis(
+        f"{element} was sent to {node} {how_often(len(sent))} ({' and '.join(whence)}), {dropped},"
+        f" and never sent again before that read{why and f'; when it was last sent, {why}'}",
+        (*dict.fromkeys(it.source for it in sent), node),
+    )
 
 
 def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
@@ -112,6 +195,28 @@ def _added(found: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
     return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
 
 
+def _before_faults(anomaly: Anomaly, history: History) -> Anomaly:
+    """Say so if ``anomaly`` showed before any fault had begun, and add a hint if there is one."""
+    at = anomaly.until or visible_at(anomaly, history)
+    if at is None or any(fault.began - STRIKING_NS <= at for fault in history.faults):
+        return anomaly
+    said = "; ".join(filter(None, (anomaly.diagnosis, "no fault had begun by then")))
+    return replace(anomaly, diagnosis=said, hint=_hint(anomaly, history))
+
+
+def _hint(anomaly: Anomaly, history: History) -> str:
+    """Name the likely mistake behind a read of something that had not been written; else ""."""
+    if _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom)):
+        return ""
+    seen = set(map(describe_value, first_seen(history).values()))
+    if len(seen) == 1 and seen <= _ZEROS:
+        return f"a key that was never written must be read as null (None), not as {min(seen)}"
+    return (
+        "data may be left from an earlier run; keep it in node.directory, which is new for each"
+        " run, or clear it in setup()"
+    )
+
+
 def _of_nodes(faults: Sequence[FaultWindow], anomaly: Anomaly) -> Diagnosis:
     if anomaly.at is None or not anomaly.nodes:
         return NOTHING
@@ -126,22 +231,30 @@ def _disturbed(
     """Say which fault came between two of the contradictory ops in ``answered``, if any."""
     latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
     located = [op for op in latest_first if op.node]
-    for why_of in (_why_unheard, _why_forgotten):
-        for op, earlier in combinations(located, 2):
-            for fault in reversed(history.suffered):
-                if why := why_of(fault, earlier, op):
-                    held = f"{acts.clock(fault.began)} to {acts.clock(fault.ended)}"
-                    # "n0 answered <op> while n1 was not running (kill, 1 s to 2 s), and n1 ..."
-                    return Diagnosis(
-                        f"{earlier.node} answered {name_of(earlier, acts)} {why} ({fault.kind},"
-                        f" {held}), and {op.node} answered {name_of(op, acts)}"
-                        f"{_split_brain(history, fault, earlier.node)}",
-                        tuple(dict.fromkeys((earlier.node, op.node))),
-                    )
+    for op, earlier in combinations(located, 2):
+        first, then = name_of(earlier, acts), name_of(op, acts)
+        nodes = tuple(dict.fromkeys((earlier.node, op.node)))
+        faults = {
+            fault: f"({fault.kind}, {acts.clock(fault.began)} to {acts.clock(fault.ended)})"
+            for fault in reversed(history.suffered)
+        }
+        for fault, held in faults.items():
+            if why := _why_unheard(fault, earlier, op):
+                said = f"{earlier.node} answered {first} {why} {held}"
+                both = _both_sides(history, fault, earlier.node)
+                return Diagnosis(f"{said}, and {op.node} answered {then}{both}", nodes)
+        for fault, held in faults.items():
+            if _was_stopped_between(fault, earlier, op):
+                pause = describe_duration(fault.began - earlier.completed)
+                # An answer that was under way when the node stopped is from before its restart.
+                is_restarted = op.node == earlier.node and op.invoked > fault.began
+                who = "after its restart it" if is_restarted else op.node
+                said = f"{earlier.node} answered {first}, and was stopped {pause} later {held}"
+                return Diagnosis(f"{said}; {who} answered {then}", nodes)
     return None
 
 
-def _split_brain(history: History, fault: FaultWindow, node: str) -> str:
+def _both_sides(history: History, fault: FaultWindow, node: str) -> str:
     """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
     cuts = set(fault.cuts)
     writes = Counter(
@@ -153,13 +266,13 @@ def _split_brain(history: History, fault: FaultWindow, node: str) -> str:
         return ""
     nodes = {name for cut in cuts for name in cut} | {op.node for op in history.ops}
     for other, count in writes.most_common():
-        # It is no split brain if a third node reaches both and could have relayed the writes.
+        # A third node that reaches both could have relayed the writes.
         bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
         if {(node, other), (other, node)} <= cuts and not bridges:
             return (
                 f"; during that partition {node} accepted"
                 f" {format_count(writes[node], 'write')} and"
-                f" {other} accepted {count:,}: a split brain"
+                f" {other} accepted {count:,}"
             )
     return ""
 
@@ -173,21 +286,16 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
         return ""
     nodes = {earlier.node, op.node}
     if any(set(cut) == nodes for cut in fault.cuts):
-        return f"while the link between {earlier.node} and {op.node} was cut"
+        return f"while it was cut off from {op.node}"
     stops = effects_of(fault.kind) & (Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS)
     is_down = stops and op.node in fault.nodes
     return f"while {op.node} was not running" if is_down else ""
 
 
-def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say how ``fault`` may have made a node forget the operation ``earlier``, which it served.
-
-    If the fault stopped that node after ``earlier`` completed and before ``op`` did, return a
-    clause such as "before n0 was stopped". Otherwise return "".
-    """
-    is_between = earlier.completed <= fault.began <= op.completed
+def _was_stopped_between(fault: FaultWindow, earlier: Op, op: Op) -> bool:
+    """Return whether ``fault`` stopped the node that served ``earlier``, before ``op`` ended."""
     has_ended = effects_of(fault.kind) & Effect.ENDS_PROCESS and earlier.node in fault.nodes
-    return f"before {earlier.node} was stopped" if is_between and has_ended else ""
+    return bool(has_ended) and earlier.completed <= fault.began <= op.completed
 
 
 def _has_written(op: Op) -> bool:
@@ -261,4 +369,4 @@ def _suffered(fault: FaultWindow, node: str) -> str:
 
 
 def _names(nodes: set[str]) -> str:
-    return " and ".join(sorted(nodes, key=by_number)) if len(nodes) <= 4 else list_names(nodes)
+    return join_names(sorted(nodes, key=by_number)) if len(nodes) <= 4 else list_names(nodes)

@@ -15,11 +15,17 @@ from hearsay.base.mistakes import blaming, mistake_in, watched
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.messages import FILE_BYTES_MAX, read_counts, read_messages
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
 from hearsay.histories.pairing import history_of
-from hearsay.judging.diagnosis import Diagnosis, diagnose_by_faults
+from hearsay.judging.diagnosis import (
+    Diagnosis,
+    diagnose_by_faults,
+    diagnose_by_messages,
+    lost_addition,
+)
 from hearsay.judging.messages import NO_MESSAGES, Messages, recorded
 from hearsay.judging.traces import traces_of_run
 from hearsay.runs.options import RunOptions
@@ -75,7 +81,13 @@ class Inspector:
         return {}
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
-        """Return the cause of ``anomaly``; by default, the fault that came between its answers."""
+        """Return the cause of ``anomaly``; by default, the fault that came between its answers.
+
+        If all messages were recorded, the default for a lost element is what became of them.
+        """
+        lost, path = lost_addition(self.history, anomaly), RunDirectory(self.directory).messages
+        if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
+            return diagnose_by_messages(self.history, lost, read_messages(path))
         return diagnose_by_faults(self.history, anomaly)
 
     def warnings(self) -> Sequence[str]:

@@ -191,8 +191,9 @@ def check(
     progress = progress or CheckProgress()
     limits = budget_of(seconds, progress)
     source = _source_of(history, Path(store))
+    of_nodes: Mapping[str, Verdict] = {}
     if isinstance(source, str):
-        from hearsay.library.judged_run import judge_run, own_workload_of
+        from hearsay.library.judged_run import judge_run, own_workload_of, verdicts_on_nodes
         from hearsay.runs.store import RunStore
 
         runs = RunStore(Path(store))
@@ -202,16 +203,15 @@ def check(
             return _with_report(judged, report) if isinstance(report, str | PathLike) else judged
         if asked.model is None and asked.workload is None:
             asked = replace(asked, workload=_name_of_workload(own_workload_of(run)))
-        source = run.journal
+        # Whatever is asked of the history, the invariants of the nodes must hold too.
+        source, of_nodes = run.journal, verdicts_on_nodes(run, limits)
     if isinstance(source, Path) and traces_in(source):
         from hearsay.library.check_traces import judge_traces
 
         if asked != NOTHING_ASKED or format in FORMATS or time_unit or rename or draw:
             raise BadInput(f"{source} holds traces; options for histories do not apply")
         judgement = judge_traces(source, limits, are_complete=format == COMPLETE_TRACES)
-        page = report_of(source) if report is True else report
-        judgement = replace(judgement, command=command)
-        return _with_report(judgement, page) if page else judgement
+        return _reported(replace(judgement, command=command), report, source)
     if format == COMPLETE_TRACES:
         raise BadOption("--format", f"{format} needs a directory with the trace of each node")
     with ExitStack() as stack:
@@ -227,16 +227,23 @@ def check(
         reading = _read(name, partial(read, time_unit=time_unit), rename or {}, spec)
     progress.judging(len(reading.history.ops))
     limits = replace(limits, bytes_max=limits.bytes_max // jobs)
-    judgement = replace(_judge_alternatives(name, reading, asked, spec, limits), command=command)
+    judgement = _judge_alternatives(name, reading, asked, spec, limits)
+    judgement = replace(judgement, verdicts={**judgement.verdicts, **of_nodes}, command=command)
     # No model finds a misspelt history valid, but a workload may: that of unique IDs does.
     has_outcomes = not isinstance(source, Path) and reading.format != "dicts"
     if has_outcomes and (spec.workload or not judgement):
         _require_spelling(reading.history, spec)
     if draw is not None:
         _draw_cycles(spec, judgement.history, replace(limits, explaining=None), Path(draw))
-    if report is True:
-        report = report_of(source if isinstance(source, Path) else Path("history"))
-    return _with_report(judgement, report) if report else judgement
+    return _reported(judgement, report, source if isinstance(source, Path) else Path("history"))
+
+
+def _reported(
+    judgement: Judgement, report: bool | str | PathLike[str] | None, source: Path
+) -> Judgement:
+    """Write the report if it is wanted: where ``report`` says, or else beside ``source``."""
+    page = report_of(source) if report is True else report
+    return _with_report(judgement, page) if page else judgement
 
 
 def report_of(source: Path) -> Path:
@@ -442,7 +449,9 @@ def _verdicts(
             from hearsay.judging.diagnosis import add_diagnoses, diagnose_by_faults
 
             diagnose = partial(diagnose_by_faults, history)
-            verdicts = {name: add_diagnoses(each, diagnose) for name, each in verdicts.items()}
+            verdicts = {
+                name: add_diagnoses(each, history, diagnose) for name, each in verdicts.items()
+            }
     return {name: leaving_out(verdict, reading.left_out) for name, verdict in verdicts.items()}
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
@@ -12,7 +12,7 @@ from hearsay.base.errors import ExitCode, worst
 from hearsay.checker.base import Budget
 from hearsay.checker.figures import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
@@ -128,6 +128,11 @@ def judge_run(
         directory=run,
         unsaved=stored.unsaved,
     )
+
+
+def verdicts_on_nodes(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
+    """Return the verdicts on a stored run that do not depend on its workload's checkers."""
+    return analyze(run, budget, with_workload=False).verdicts
 
 
 def own_workload_of(run: RunDirectory) -> Workload | None:

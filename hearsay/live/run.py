@@ -39,6 +39,7 @@ from hearsay.histories.cluster.event import (
     LogSize,
     Note,
     Observation,
+    ProxyPort,
     Up,
 )
 from hearsay.histories.journal import JournalWriter, append_poll, decode_event, encode_event
@@ -275,6 +276,8 @@ class Observer:
     @asynccontextmanager
     async def watching_nodes(self) -> AsyncIterator[None]:
         """Watch processes and logs; enter this before the nodes start, and leave it after them."""
+        ports = self._system.proxy_ports().items()
+        self._write(*(ProxyPort(self._now(), node, port) for port, node in ports))
         try:
             async with _repeating(self.look, LOOK_INTERVAL_S):
                 yield

@@ -137,6 +137,10 @@ class LiveSystem:
     def _processes(self) -> dict[str, int]:
         return self.nodes.processes()  # The proxies are made before the nodes.
 
+    def proxy_ports(self) -> dict[int, str]:
+        """Return the node to which each port of a proxy leads."""
+        return self._network.links.targets() if isinstance(self._network, Proxies) else {}
+
     def _attach(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)

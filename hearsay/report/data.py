@@ -9,11 +9,13 @@ from hearsay.checker.anomalies import visible_at
 from hearsay.checker.figures import Figure
 from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.histories.call import Call, Txn, key_of
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
 from hearsay.judging.messages import NO_MESSAGES, Messages
-from hearsay.report.log import Excerpt
+from hearsay.report.log import Excerpt, LogLine
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +24,14 @@ class CheckResult:
 
     name: str
     verdict: Verdict
+
+
+@dataclass(frozen=True, slots=True)
+class Story:
+    """The lines of a run's log that lead up to a violation; ``title`` says what they cover."""
+
+    title: str
+    lines: tuple[LogLine, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +46,7 @@ class ReportData:
         checks: The verdicts that it was combined from.
         cluster: The nodes' roles and terms over time, with times on the history's clock.
         logs: Lines of the nodes' logs, at least those around the violations.
+        story: What led up to the first violation of a run.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
         figures: What was measured, by name.
@@ -53,6 +64,7 @@ class ReportData:
     history: History
     cluster: ClusterLife
     logs: Excerpt = field(default_factory=Excerpt)
+    story: Story | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
     figures: Mapping[str, Figure] = field(default_factory=dict)
@@ -90,3 +102,22 @@ def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
     return AnomalySpan(at=at, began=began, ended=max([at, anomaly.until or at, *answers]))
+
+
+def keys_in(call: Call) -> tuple[str, ...]:
+    """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
+    if isinstance(call, Txn):
+        return tuple(dict.fromkeys(step.key for step in call.micro)) or (call.key,)
+    return (key_of(call),)
+
+
+def failing_keys(anomaly: Anomaly, history: History) -> list[str]:
+    """Return the keys of an anomaly's cycle, else those that all its operations share, else all."""
+    touched = [keys_in(history.op(it).call) for it in anomaly.evidence if it < len(history.ops)]
+    keys = list(dict.fromkeys(key for some in touched for key in some))
+    on_edges = {edge.key for edge in anomaly.cycle}
+    return (
+        [key for key in keys if key and describe_key(key) in on_edges]
+        or [key for key in keys if all(key in some for some in touched)]
+        or keys
+    )

@@ -18,6 +18,7 @@ from typing import Final
 from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.cluster.event import (
     Completed,
+    Down,
     Event,
     FaultBegan,
     FaultEnded,
@@ -28,17 +29,21 @@ from hearsay.histories.cluster.event import (
     Note,
     Observation,
     Opened,
+    ProxyPort,
     Settled,
+    Up,
 )
+from hearsay.histories.cluster.messages import RecordedMessage, read_messages
 from hearsay.histories.cluster.trace import NodeEvent, describe_event
 from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import FOREVER
+from hearsay.histories.quantities import list_names, seconds
 from hearsay.judging.inspector import read_traces
 from hearsay.report.wording import visible
 from hearsay.runs.store import RunDirectory
 
-SOURCES: Final = ("operations", "faults", "run", "trace", "log")
+SOURCES: Final = ("operations", "faults", "run", "trace", "log", "messages")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +56,7 @@ class LogLine:
         who: A node, a client process ("p4"), or "" for the run as a whole.
         text: The event, in words.
         op: The number of the operation that began or ended, if any.
+        is_proof: True if the line is part of the proof of the violation that is shown.
     """
 
     at: Nanos
@@ -58,6 +64,7 @@ class LogLine:
     who: str
     text: str
     op: int | None = None
+    is_proof: bool = False
 
 
 def read_run_log(run: RunDirectory) -> list[LogLine]:
@@ -70,17 +77,20 @@ def read_run_log(run: RunDirectory) -> list[LogLine]:
     record = run.read_record()
     journal = read_journal(run.journal)
     traces = read_traces(run, journal)
-    logs = NodeLogs(run.logs(), read_observations(run.observations), record.clock_origin_ns)
+    observations = read_observations(run.observations)
+    messages = read_messages(run.messages) if run.messages.exists() else ()
     merged = heapq.merge(
-        list(_of_journal(journal.events)),
-        *(list(_of_trace(node, events)) for node, events in traces.items()),
-        (LogLine(at=it.at, source="log", who=it.node, text=it.text) for it in logs.lines()),
+        of_journal(journal.events),
+        of_processes(observations),
+        *(of_trace(node, events) for node, events in traces.items()),
+        NodeLogs(run.logs(), observations, record.clock_origin_ns).lines(),
+        sorted(map(of_message, messages), key=attrgetter("at")),
         key=attrgetter("at"),
     )
     return list(merged)
 
 
-def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
+def of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
     calls = {event.op: event.call for event in events if isinstance(event, Invoked)}
     kinds: dict[int, FaultBegan] = {}
     for event in events:
@@ -100,14 +110,16 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 )
             case FaultBegan(fault=number, kind=kind, nodes=nodes, detail=detail):
                 kinds[number] = event
-                text = f"fault {number} begins: {kind} ({detail})"
+                text = (
+                    f"fault {number} begins: {kind} {list_names(nodes)}{detail and f' ({detail})'}"
+                )
                 yield LogLine(at=event.time, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
                 began = kinds[number]
                 text = f"fault {number} ends: {began.kind} ({evidence})"
                 yield LogLine(at=event.time, source="faults", who=",".join(began.nodes), text=text)
-            case NodeDied(node=node, status=status, last_lines=last):
-                text = "; ".join((f"died by itself: {status}", *last))
+            case NodeDied(node=node, status=status):
+                text = f"died by itself: {status}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case LogAlarm(node=node, line=line, pattern=pattern):
                 text = f"alarm: the node's log matches {pattern!r}: {line}"
@@ -116,7 +128,24 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 yield LogLine(at=event.time, source="run", who="", text=event.words)
 
 
-def _of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
+def of_processes(observations: Iterable[Observation]) -> Iterator[LogLine]:
+    for seen in observations:
+        if isinstance(seen, Up | Down):
+            text = "its process started" if isinstance(seen, Up) else "its process ended"
+            yield LogLine(at=seen.time, source="run", who=seen.node, text=text)
+
+
+def of_message(message: RecordedMessage) -> LogLine:
+    fate = "lost" if message.arrived is None else f"arrived at {seconds(message.arrived)}"
+    return LogLine(
+        at=Nanos(message.departed),
+        source="messages",
+        who=f"{message.source},{message.target}",
+        text=f"{message.source} to {message.target}, {fate}: {visible(message.body)}",
+    )
+
+
+def of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
     latest = Nanos(0)
     for event in events:
         # Keep the events in their order, even if their timestamps go backwards.
@@ -133,6 +162,7 @@ LINE_BYTES_MAX: Final = 4_000
 NEAR_LINES_MAX: Final = 500
 """An excerpt has at most this many lines of each node for each kind of moment."""
 
+_PORT: Final = re.compile(r"(?i)(?:[\w\]]:|port\W{1,3})(\d{4,5})\b")
 _TERMINAL_CODE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|\(B)")
 
 
@@ -173,20 +203,29 @@ class NodeLogs:
 
     Args:
         files: The log of each node.
-        observations: Those of the run; they date the lines.
+        observations: Those of the run; they date the lines, and name the ports of proxies.
         origin_ns: The time on the machine's monotonic clock at which the run began.
     """
 
     def __init__(
-        self, files: Mapping[str, Path], observations: Iterable[Observation], origin_ns: int
+        self, files: Mapping[str, Path], observations: Sequence[Observation], origin_ns: int
     ) -> None:
         self._files = files
         self._origin_ns = origin_ns
         self._sizes = [each for each in observations if isinstance(each, LogSize)]
+        self._peers = {str(it.port): it.node for it in observations if isinstance(it, ProxyPort)}
 
-    def lines(self) -> list[NodeLine]:
-        """Return all lines that are not blank, in order of time; those without a time come last."""
-        return _in_order(line for n in self._files for line in self._read(n, self._pieces(n)))
+    def lines(self, begin: int = -FOREVER, end: int = FOREVER) -> list[LogLine]:
+        """Return the lines that arrived in this interval and are not blank, in order of time.
+
+        Those without a time come last.
+        """
+        found: list[NodeLine] = []
+        for node in self._files:
+            found += self._read(node, (it for it in self._pieces(node) if begin <= it.at <= end))
+        return [
+            LogLine(at=it.at, source="log", who=it.node, text=it.text) for it in _in_order(found)
+        ]
 
     def around(self, *kinds: Sequence[int]) -> Excerpt:
         """Return, for each list of moments, the dated lines of each node that are nearest to them.
@@ -229,7 +268,12 @@ class NodeLogs:
                     if end - begin > LINE_BYTES_MAX:
                         text += f"… ({end - begin:,} bytes)"
                     if text:
-                        yield NodeLine(at=at, node=node, offset=begin, text=visible(text))
+                        text = visible(_PORT.sub(self._with_peer, text))
+                        yield NodeLine(at=at, node=node, offset=begin, text=text)
+
+    def _with_peer(self, port: re.Match[str]) -> str:
+        peer = self._peers.get(port[1])
+        return port[0] if peer is None else f"{port[0]}[{peer}]"
 
     def _of_builtin_node(self, arrived: Nanos, text: str) -> tuple[Nanos, str] | None:
         """Return the exact time and the words of a line in the built-in cluster's format."""

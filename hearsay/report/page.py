@@ -34,6 +34,7 @@ from hearsay.report.payload import (
 from hearsay.report.text import describe_scope, log_rows
 from hearsay.report.wording import (
     abridger,
+    as_sentence,
     describe_answer,
     describe_call,
     describe_interval,
@@ -176,18 +177,12 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
             suffered = format_count(len(report.history.suffered), "fault")
             return f"Nothing wrong was found in {tested} under {suffered}."
         case Invalid(loss=loss):
-            first = _sentence(headline_of(anomalies[0].anomaly).said)
+            first = as_sentence(headline_of(anomalies[0].anomaly).said)
             return f"{loss}. {first}" if loss else first
         case Inconclusive(cause=cause, detail=detail):
-            return _sentence(f"{cause.value}: {detail}")
+            return as_sentence(f"{cause.value}: {detail}")
         case _:
             assert_never(report.verdict)
-
-
-def _sentence(text: str) -> str:
-    """Add a full stop to ``text``, and capitalize it unless it starts with a name such as n0."""
-    is_word = text.partition(" ")[0].isalpha()
-    return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
 
 
 def verdict_remark(verdict: Verdict) -> str:
@@ -269,7 +264,7 @@ def _environment() -> Environment:
         tone=word,
         remark=verdict_remark,
         scope=describe_scope,
-        sentence=_sentence,
+        sentence=as_sentence,
         headline=headline_of,
         log_rows=log_rows,
     )

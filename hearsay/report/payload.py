@@ -18,7 +18,7 @@ from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Call, Txn, function_of, key_of
+from hearsay.histories.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, Int64s, outcome_number
 from hearsay.histories.history import FaultWindow, History
@@ -30,7 +30,14 @@ from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.partition import describe_silence
 from hearsay.report.cycles import names_in_cycle
-from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
+from hearsay.report.data import (
+    AnomalySpan,
+    ReportData,
+    failing_keys,
+    keys_in,
+    number_faults,
+    span_of,
+)
 from hearsay.report.log import Excerpt
 from hearsay.report.measurements import OK, Series, series_by_function, series_of
 from hearsay.report.wording import (
@@ -205,13 +212,6 @@ def _packed(values: Iterable[int]) -> str:
     return pack(np.fromiter(values, np.int64))
 
 
-def keys_of(call: Call) -> tuple[str, ...]:
-    """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
-    if isinstance(call, Txn):
-        return tuple(dict.fromkeys(step.key for step in call.micro)) or (call.key,)
-    return (key_of(call),)
-
-
 def ops_payload(
     sample: Sample,
     evidence: frozenset[int],
@@ -234,7 +234,7 @@ def ops_payload(
     keysets: dict[tuple[int, ...], int] = {}
 
     def keyset(call: Call) -> int:
-        numbers = tuple(keys.number(shorten(key)) for key in keys_of(call))
+        numbers = tuple(keys.number(shorten(key)) for key in keys_in(call))
         return keysets.setdefault(numbers, len(keysets))
 
     def answer(op: Op) -> int:
@@ -452,9 +452,7 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
                 "order": list(anomaly.order),
                 "nodes": [shorten(node) for node in anomaly.nodes],
                 "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
-                "states": [
-                    shorten(line) for line in anomaly.details if line.startswith("possible state")
-                ],
+                "keys": [shorten(key) for key in failing_keys(anomaly, history)],
             }
         )
     return listed

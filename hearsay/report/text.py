@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from os.path import commonprefix
 from string import digits
-from typing import Final, NamedTuple, assert_never
+from typing import Final, assert_never
 
-from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.figures import Figure
 from hearsay.checker.reasons import Reason
@@ -19,6 +19,7 @@ from hearsay.checker.verdict import (
     Anomaly,
     Inconclusive,
     Invalid,
+    InvariantScope,
     Valid,
     Verdict,
     by_time,
@@ -26,15 +27,21 @@ from hearsay.checker.verdict import (
     signature_of,
 )
 from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
-from hearsay.histories.quantities import format_count, list_names
-from hearsay.report.wording import abridger, elements_at_issue, in_rows, rows_of, shorten, visible
+from hearsay.histories.notation import clock_for, describe_op
+from hearsay.histories.quantities import format_count, join_names
+from hearsay.report.wording import (
+    abridger,
+    as_sentence,
+    elements_at_issue,
+    shorten,
+    visible,
+)
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
-FAULTS_MAX: Final = 10
-"""``fault_lines`` shows at most this many faults."""
 
+_FAULTS_MAX: Final = 10
 _REASONS_MAX: Final = 3
 _NAMES_MAX: Final = 6
 _DETAILS_MAX: Final = 12
@@ -42,33 +49,25 @@ _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
+_SENTENCE_MAX: Final = 1_000
+"""No sentence of ours is this long, but a value in it or a line of a log may be."""
 _LOGS: Final = "The two logs, with the term and the digest of each entry:"
 
 _FIGURES_WIDTH: Final = 80
 
 SCREEN_ROWS: Final = 25
-"""The summary of a failed run is cut to fit in this many terminal rows."""
+"""The rows of a terminal."""
 
+_SUMMARY_LINES: Final = 8
+"""The summary of a failure shows at most this many operations, or lines of a log."""
 
-class _Room(NamedTuple):
-    """Size limits for the summary of a violation.
-
-    Attributes:
-        sentence: The most terminal rows that one sentence may wrap to.
-        line: The most terminal rows that one item of the proof may wrap to.
-        lines: The most items of the proof to show.
-    """
-
-    sentence: int
-    line: int
-    lines: int
-
-
-_ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
-"""Size limits for a violation's summary, from loosest to tightest; ``_Room`` explains the numbers.
-
-``failure_lines`` tries them in turn until the summary fits on the screen.
-"""
+_BEST_KNOWN: Final = (
+    "election safety",
+    "log matching",
+    "leader completeness",
+    "state-machine safety",
+)
+"""The invariants that a valid run names first."""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
@@ -81,12 +80,12 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
             yield f"  {rest:,} {outcome} for other reasons"
 
 
-def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterator[str]:
+def fault_lines(events: Sequence[Event]) -> Iterator[str]:
     """Yield a line for each planned fault that had no effect, with the reason."""
     vain = [fault.story for fault in fates(events) if fault.effect is False]
-    yield from (f"  {shorten(story, _WIDTH_MAX)}" for story in vain[:shown_max])
-    if len(vain) > shown_max:
-        yield f"  ... and {format_count(len(vain) - shown_max, 'more fault')} had no effect"
+    yield from (f"  {shorten(story, _WIDTH_MAX)}" for story in vain[:_FAULTS_MAX])
+    if len(vain) > _FAULTS_MAX:
+        yield f"  ... and {format_count(len(vain) - _FAULTS_MAX, 'more fault')} had no effect"
 
 
 def figure_lines(figures: Mapping[str, Figure]) -> list[str]:
@@ -100,56 +99,52 @@ def figure_lines(figures: Mapping[str, Figure]) -> list[str]:
     return lines
 
 
-def failure_lines(
-    verdicts: Mapping[str, Verdict], history: History, others: str, *, width: int, rows_max: int
-) -> list[str]:
-    """Summarize the first violation (rule, time, nodes, proof) in about ``rows_max`` rows.
+def failure_lines(verdicts: Mapping[str, Verdict], history: History, explain: str) -> list[str]:
+    """Return what follows the headline of the first violation: its proof and its diagnosis.
 
-    The summary may end by suggesting the command ``others``, which prints everything.  If the
-    verdict is not invalid, return the lines of ``verdict_lines`` instead.
+    If anything is left out, the last line suggests the command ``explain``.  If the verdict is not
+    invalid, return the lines of ``verdict_lines`` instead.
     """
     whole = combine(verdicts.values())
     if not isinstance(whole, Invalid):
         return list(verdict_lines(verdicts, history))
-    known = len(whole.anomalies)
-    of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
-    lines: list[str] = []
-    for room in _ROOMS:
-        lines = _screen(whole.anomalies[0], history, room, width)
-        if known > 1:
-            lines.append(f"{of_all} violations: {others}")
-        elif lines != _screen(whole.anomalies[0], history, _Room(99, 99, _EVIDENCE_MAX), width):
-            lines.append(f"The whole proof: {others}")
-        if rows_of(lines, width) <= rows_max:
-            break
+    first, *others = whole.anomalies
+    lines = list(_summary(first, history, _SUMMARY_LINES))
+    if others or lines != list(_summary(first, history, _PROOF_MAX)):
+        lines.append(f"more    {explain}")
     return lines
 
 
-def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list[str]:
-    lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
-    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
-        when = "" if anomaly.at is None else f" at {_moment(Nanos(anomaly.at), history)}"
-        where = f" on {list_names(anomaly.nodes)}" if anomaly.nodes else ""
-        lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
-    if anomaly.evidence and not _names_operations(anomaly.details):
-        lines.append(f"  {anomaly.caption}:")
-        proof = list(_evidence_lines(anomaly, history, room.lines))
+def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
+    if anomaly.why:
+        yield f"  {visible(as_sentence(anomaly.why))}"
+    if anomaly.has_legend:  # A proof that lacks a step proves nothing.
+        yield "  These transactions alone prove it:"
+        yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
+    elif anomaly.evidence:
+        yield f"  {anomaly.caption}:"
+        yield from map(_shortened, _evidence_lines(anomaly, history, shown_max))
     elif anomaly.logs is not None:
-        lines.append(f"  {_LOGS}")
-        proof = [f"    {line}" for line in log_lines(anomaly.logs)]
-    else:
-        lines += ["  This proves it:"] if anomaly.details else []
-        proof = [f"    {line}" for line in _both_ends(anomaly.details, room.lines)]
-    lines += [_shortened_to_rows(visible(line), room.line, width) for line in proof]
-    if anomaly.diagnosis:
-        lines.append(in_rows(f"  Diagnosis: {anomaly.diagnosis}.", room.sentence + 1, width))
-    return lines
+        yield f"  {_LOGS}"
+        yield from map(_indented, log_lines(anomaly.logs))
+    elif anomaly.details:
+        yield "  The evidence:"
+        yield from map(_indented, _excerpt(anomaly.details, shown_max))
+    elif anomaly.headline:
+        yield f"  {visible(as_sentence(anomaly.explanation))}"
+    yield from _diagnosis_lines(anomaly)
+    if anomaly.rule:
+        yield f"  The rule: {anomaly.rule}."
 
 
-def _moment(at: Nanos, history: History) -> str:
-    """Return a time in seconds, or the number of the event if the history has no times."""
-    is_numbered = at and clock_for_times((at,), len(history.ops)) is event_number
-    return event_number(at) if is_numbered else f"{at / SECOND:.3f} s"
+def _diagnosis_lines(anomaly: Anomaly) -> Iterator[str]:
+    for label, said in (("Diagnosis", anomaly.diagnosis), ("Hint", anomaly.hint)):
+        if said:
+            yield f"  {label}: {visible(said)}."
+
+
+def _indented(line: str) -> str:
+    return _shortened(f"    {visible(line)}", _SENTENCE_MAX)
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -174,7 +169,8 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
                 yield f"{name}: inconclusive, {cause.value}: {detail}"
             case _:
                 assert_never(verdict)
-    yield from scope_lines(verdicts)
+    for verdict in verdicts.values():
+        yield from (f"  {line}" for line in describe_scope(verdict))
 
 
 def verdict_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -185,23 +181,23 @@ def verdict_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator
 
 
 def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
-    """Yield what was allowed, left out, unread or unchecked, if the verdict is valid."""
+    """Yield what was allowed or left out, and which invariants held, if the verdict is valid."""
     if isinstance(whole := combine(verdicts.values()), Valid):
         seen = whole.observed
         yield from (f"  {line}" for line in (seen.allowed_in_words, seen.left_out_in_words) if line)
         for verdict in verdicts.values():
-            if isinstance(verdict, Valid) and verdict.scope and verdict.scope.unchecked:
-                checked, unchecked = describe_scope(verdict)
-                if len(verdicts) > 1:  # The whole list would bury the verdict of the workload.
-                    count = format_count(len(verdict.scope.unchecked), "other")
-                    unchecked = f"not checked: {count}; 'hearsay explain' says what is missing"
-                yield from (f"  {checked}", f"  {unchecked}")
+            if isinstance(verdict, Valid) and verdict.scope:
+                yield f"  {_held(verdict.scope)}"
+                if len(verdicts) == 1:  # Otherwise the list would bury the workload's verdict.
+                    yield from (f"  {line}" for line in describe_scope(verdict)[1:])
 
 
-def scope_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
-    """Yield the invariants that were checked, and the others with the evidence that they need."""
-    for verdict in verdicts.values():
-        yield from (f"  {line}" for line in describe_scope(verdict))
+def _held(scope: InvariantScope) -> str:
+    names = sorted(scope.checked, key=lambda name: name not in _BEST_KNOWN)
+    if len(names) > _NAMES_MAX:
+        names[len(_BEST_KNOWN) :] = [f"{len(names) - len(_BEST_KNOWN)} more"]
+    others = f"; not checked: {format_count(len(scope.unchecked), 'other')}"
+    return f"Invariants held: {join_names(names)}{others if scope.unchecked else ''}."
 
 
 def describe_scope(verdict: Verdict) -> list[str]:
@@ -245,37 +241,32 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     yield f"  (the signature: {signature_of(checker, anomaly)})"
     if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         yield f"  (the rule: {rule})"
-    names_operations = _names_operations(anomaly.details)
-    if anomaly.evidence and not names_operations:
+    if anomaly.evidence and not anomaly.has_legend:
         yield f"  {anomaly.caption}:"
         yield from map(_shortened, _evidence_lines(anomaly, history))
     if anomaly.logs is not None:
         yield f"  {_LOGS}"
         yield from (f"    {visible(line)}" for line in log_lines(anomaly.logs))
-    if anomaly.diagnosis:
-        yield f"  Diagnosis: {anomaly.diagnosis}."
+    yield from _diagnosis_lines(anomaly)
     if anomaly.details:
-        yield "  These transactions alone prove it:" if names_operations else "  Details:"
+        yield "  These transactions alone prove it:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.
-    details_max = _PROOF_MAX if names_operations else _DETAILS_MAX
-    for line in anomaly.details[:details_max]:
-        yield _shortened(f"    {line}")
-    if len(anomaly.details) > details_max:
-        yield f"    ... and {format_count(len(anomaly.details) - details_max, 'more line')}"
+    details_max = _PROOF_MAX if anomaly.has_legend else _DETAILS_MAX
+    yield from map(_indented, _excerpt(anomaly.details, details_max))
 
 
-def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
-    """Leave out the middle of long details; keep the end, where a proof or traceback concludes."""
-    half = shown_max // 2
-    left_out = len(details) - 2 * half
-    if left_out <= 1:
-        return details
-    return (*details[:half], f"... {left_out} lines left out ...", *details[-half:])
-
-
-def _names_operations(details: Sequence[str]) -> bool:
-    """Return whether an anomaly's ``details`` start with a legend like ``T1 = op 17, ...``."""
-    return bool(details) and details[0].startswith("T1 = op")
+def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
+    """Yield both ends of long details and, of a traceback or a dump, the line with the error."""
+    if len(details) <= shown_max + 1:
+        yield from details
+        return
+    half, fatal = shown_max // 2, fatal_line(details, may_be_any=False)
+    places = range(len(details))
+    kept = {*places[:half], *places[-half:]}
+    kept.update([place for place in places if fatal and fatal in details[place]][-1:])
+    for is_kept, stretch in groupby(places, kept.__contains__):
+        lines = [details[place] for place in stretch]
+        yield from lines if is_kept or len(lines) == 1 else [f"... {len(lines)} lines left out ..."]
 
 
 def _evidence_lines(
@@ -291,11 +282,6 @@ def _evidence_lines(
         if left_out and place == _EVIDENCE_FIRST:
             yield f"    ... {format_count(left_out, 'more operation')}, then"
         yield f"    op {op.index}: {describe_op(op, clock, abridger(op, elements))}"
-
-
-def _shortened_to_rows(line: str, rows_max: int, width: int) -> str:
-    cuts = (_shortened(line, size) for size in range(rows_max * width, width, -8))
-    return next((cut for cut in cuts if rows_of([cut], width) <= rows_max), _shortened(line, width))
 
 
 def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:

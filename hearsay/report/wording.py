@@ -44,6 +44,12 @@ def shorten(text: str, characters_max: int = TEXT_MAX) -> str:
     return f"{visible(text[:characters_max])}… ({len(text):,} characters)"
 
 
+def as_sentence(text: str) -> str:
+    """Add a full stop to ``text``, and capitalize it unless it starts with a name such as n0."""
+    is_word = text.partition(" ")[0].isalpha()
+    return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
+
+
 def describe_call(call: Call | Micro) -> str:
     """Return ``call`` in the notation of histories: "cas k3 17 -> 18"."""
     return shorten(notation.describe_call(call))

@@ -39,6 +39,7 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.poll import LEADER, NodePoll, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.errors import HistoryError
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.histories.notation import clock_for, event_number
@@ -47,9 +48,10 @@ from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
 from hearsay.judging.inspector import ask
 from hearsay.judging.messages import Messages
-from hearsay.report.data import CheckResult, ReportData, span_of
+from hearsay.report.data import CheckResult, ReportData, Story, span_of
 from hearsay.report.log import NodeLogs
 from hearsay.report.page import render
+from hearsay.report.story import abridged, story_of
 from hearsay.report.wording import visible
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
@@ -125,7 +127,8 @@ def _diagnosed(analysis: Analysis) -> Analysis:
     diagnose = partial(ask, analysis.inspector.diagnose, kind=Diagnosis)
     first = whole.anomalies[0]
     verdicts = {
-        name: add_diagnoses(one, diagnose, first) for name, one in analysis.verdicts.items()
+        name: add_diagnoses(one, analysis.history, diagnose, first)
+        for name, one in analysis.verdicts.items()
     }
     return replace(analysis, verdicts=verdicts)
 
@@ -162,6 +165,7 @@ def _write_report(
             history=history,
             cluster=life,
             logs=logs.around(_violated(analysis), turns or [0]),
+            story=_story(run, analysis),
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
             figures=analysis.figures,
@@ -171,6 +175,18 @@ def _write_report(
     )
     with writing(run.report, ReportError):
         replace_file(run.report, page.encode("utf-8", "xmlcharrefreplace"))
+
+
+def _story(run: RunDirectory, analysis: Analysis) -> Story | None:
+    if not isinstance(verdict := analysis.verdict, Invalid):
+        return None
+    try:
+        story = story_of(
+            verdict.anomalies[0], run, analysis.history, analysis.events, analysis.traces
+        )
+    except HistoryError:  # The record of messages is damaged, as the report says elsewhere.
+        return None
+    return story and abridged(story)
 
 
 def messages_of(analysis: Analysis) -> Messages:

@@ -234,4 +234,10 @@ class LogSize(_Observation, frozen=True, tag="log"):
     size: int
 
 
-Observation: TypeAlias = Up | Down | Leading | LogSize
+class ProxyPort(_Observation, frozen=True, tag="proxy"):
+    """A proxy at ``port`` leads to the node.  The logs of its peers know it only by this port."""
+
+    port: int
+
+
+Observation: TypeAlias = Up | Down | Leading | LogSize | ProxyPort

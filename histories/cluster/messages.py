@@ -25,6 +25,8 @@ FILE_BYTES_MAX: Final = 64 << 20
 """Once the file is this large, messages are only counted."""
 
 _COUNTS_BYTES_MAX: Final = 256
+_CUT: Final = "…"
+_IDS: Final = re.compile(r'"(msg_id|in_reply_to)":\s*\d+')
 _CLIENT: Final = re.compile(r"c\d+|clients")
 
 
@@ -44,6 +46,15 @@ class RecordedMessage(Struct, frozen=True, array_like=True):
     target: str
     kind: str
     body: str
+
+    @property
+    def is_cut(self) -> bool:
+        return self.body.endswith(_CUT)
+
+    def names(self, element: object) -> bool:
+        """Return whether the body has ``element`` as a word, other than as the ID of a message."""
+        word = re.escape(str(element))
+        return re.search(rf"(?<![\w.-]){word}(?![\w.{_CUT}])", _IDS.sub("", self.body)) is not None
 
 
 class MessageCounts(Struct, frozen=True, kw_only=True):
@@ -92,7 +103,7 @@ class MessageWriter:
         self._between_servers += not (is_client(source) or is_client(target))
         if self._room <= 0:
             return
-        text = body[:BODY_BYTES_MAX].decode(errors="replace") + "…" * (len(body) > BODY_BYTES_MAX)
+        text = body[:BODY_BYTES_MAX].decode(errors="replace") + _CUT * (len(body) > BODY_BYTES_MAX)
         message = RecordedMessage(departed, arrived, source, target, kind[:BODY_BYTES_MAX], text)
         try:
             self._room -= self._file.write(msgspec.json.encode(message) + b"\n")

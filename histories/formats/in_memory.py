@@ -19,6 +19,7 @@ from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
+from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Txn, answers_with, function_of
 from hearsay.histories.errors import MalformedHistory, NotAValue
 from hearsay.histories.formats.codec import (
@@ -35,8 +36,8 @@ from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.read import Reading
 from hearsay.histories.history import History
-from hearsay.histories.op import Op
-from hearsay.histories.quantities import guess_unit
+from hearsay.histories.op import FOREVER, Op, replace_fields
+from hearsay.histories.quantities import guess_unit, origin_of
 from hearsay.histories.values import freeze, freeze_call
 
 _TYPES: Final = {
@@ -67,7 +68,7 @@ def read_items(
         return Reading(items, "History")
     ops = [item for item in items if isinstance(item, Op)]
     if len(ops) == len(items):
-        return Reading(History.of(ops), "Op objects")
+        return Reading(_from_zero(History.of(ops)), "Op objects")
     try:
         if are_entries(items):
             made = _assemble_entries(items, codec, Jepsen(rename), time_unit)
@@ -81,6 +82,20 @@ def read_items(
             field = "start" if error.entry.type == "invoke" else "end"
         raise _in_item(error.entry.number, field, error.problem) from error
     return Reading(format="dicts", **made._asdict())
+
+
+def _from_zero(history: History) -> History:
+    if not (origin := origin_of(history.ops[0].invoked) if history.ops else 0):
+        return history
+
+    def shifted(time: Nanos) -> Nanos:
+        return time if time == FOREVER else Nanos(time - origin)
+
+    ops = (
+        replace_fields(op, invoked=shifted(op.invoked), completed=shifted(op.completed))
+        for op in history.ops
+    )
+    return History(tuple(ops))
 
 
 def are_entries(items: History | Sequence[object]) -> bool:

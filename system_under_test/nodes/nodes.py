@@ -40,7 +40,10 @@ from hearsay.system_under_test.nodes.polling import Polling
 from hearsay.system_under_test.processes.child import ChildProcess, Death
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.linux import seeing_files_as
-from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES, takes_datagrams
+from hearsay.system_under_test.processes.ports import (
+    OUT_OF_RESOURCES,
+    takes_datagrams,
+)
 from hearsay.system_under_test.system import Command, overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
@@ -497,6 +500,8 @@ class Nodes:
             problem, lines, at = failure.problem, failure.last_log_lines, self[node]
             if isinstance(failure, NotReady) and self._members[node].process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
+                if others := failure.ports - set(at.ports.values()):
+                    problem += f"; it listens on port {min(others)}, but must use node.port()"
             if self.on_death is not None:
                 cause = f"did not start again: {problem}"
                 self.on_death(node, cause, lines, failure.exit_status)

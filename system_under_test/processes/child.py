@@ -18,6 +18,7 @@ from hearsay.base.tasks import in_background
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
+from hearsay.system_under_test.processes.ports import listening_ports
 
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
@@ -259,7 +260,9 @@ class ChildProcess:
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
                     late = f"{self.name} was not ready within {self.start_timeout_s:g} s"
-                    raise NotReady(late, self._last_log_lines()) from error
+                    failure = NotReady(late, self._last_log_lines())
+                    failure.ports = frozenset(listening_ports(process.pid))
+                    raise failure from error
         if not line:
             status = await process.wait()
             if self._offence:

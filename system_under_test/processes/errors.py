@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from enum import IntEnum
 
+from hearsay.histories.cluster.log_lines import fatal_line
+
 
 class ChildExitCode(IntEnum):
     """The exit code of a process of ours."""
@@ -33,7 +35,8 @@ class ProcessFailed(LiveError):
         self.last_log_lines = last_log_lines
 
     def __str__(self) -> str:
-        return "\n  ".join((self.problem, *self.last_log_lines))
+        said = fatal_line(self.last_log_lines).strip()
+        return f"{self.problem}; its output says: {said}" if said else self.problem
 
 
 class OutOfControl(LiveError):
@@ -42,6 +45,9 @@ class OutOfControl(LiveError):
 
 class NotReady(ProcessFailed):
     """A process that we started runs, but was not ready to serve in time."""
+
+    ports: frozenset[int] = frozenset()
+    """The ports on which it listened by then, if they are known."""
 
 
 class SideEffect(LiveError):

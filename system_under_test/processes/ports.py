@@ -1,16 +1,21 @@
-"""Reserve a port for a process that is yet to start, and see whether one takes datagrams."""
+"""Reserve a port for a process that is yet to start, and see which ports one has."""
 
 from __future__ import annotations
 
 import errno
+import os
 import socket
 import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.linux import read_as_owner
+
 LOOPBACK: Final = "127.0.0.1"
 OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
+_LISTENING: Final = "0A"
 
 
 class ReservedPort:
@@ -43,3 +48,33 @@ def takes_datagrams(host: str, port: int) -> bool:
                 if int(number, 16) == port and (address.endswith(own) or not int(address, 16)):
                     return True
     return False
+
+
+def listening_ports(root: int) -> set[int]:
+    """Return the TCP ports on which the process ``root`` and its descendants listen."""
+    inodes = {inode for process in tree.living(root) for inode in sockets_of(process.pid)}
+    ports = set()
+    for table in ("tcp", "tcp6"):
+        with suppress(OSError):  # The process is gone, or the kernel has no IPv6.
+            for line in (tree.PROC / str(root) / "net" / table).read_text().splitlines()[1:]:
+                _, local, _, state, *_, inode = line.split()[:10]
+                if state == _LISTENING and int(inode) in inodes:
+                    ports.add(int(local.partition(":")[2], 16))
+    return ports
+
+
+def sockets_of(pid: int) -> set[int]:
+    """Return the inodes of the sockets that a process has open; none if it is gone."""
+    with suppress(OSError):
+        return read_as_owner(tree.PROC / str(pid), _sockets_in)
+    return set()
+
+
+def _sockets_in(process: Path) -> set[int]:
+    inodes = set()
+    for file in os.listdir(process / "fd"):  # noqa: PTH208  Paths would take three times as long.
+        with suppress(FileNotFoundError):  # The file was closed meanwhile.
+            link = os.readlink(f"{process}/fd/{file}")  # noqa: PTH115
+            if link.startswith("socket:["):
+                inodes.add(int(link.removeprefix("socket:[")[:-1]))
+    return inodes

@@ -72,7 +72,9 @@ from hearsay.histories.values import identity
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
 
+_IMPOSSIBLE: Final = "Impossible answer"
 _DEAD_ENDS_SHOWN: Final = 10
+_READABLE_MAX: Final = 12
 _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
@@ -136,8 +138,8 @@ def explain(
     reduced = minimal_part(
         suspects, prefix or counterexample, model, budget, is_first=prefix is not None
     )
-    if known is not None and len(known.evidence) < len(reduced.ops):
-        return known  # This proof blames a later answer, but needs fewer operations.
+    if known is not None and len(known.evidence) <= _READABLE_MAX < len(reduced.ops):
+        return known  # This proof blames a later answer, but the first one is too long to read.
     evidence = reduced.ops
     culprit = _first_stuck(evidence, model, budget)
     if culprit is None:
@@ -241,6 +243,7 @@ def _anomaly(
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
         explanation=f"key {name}: {explanation.sentence}",
         headline=f"{explanation.name} on {name}: {explanation.brief}" if explanation.name else "",
+        why=explanation.sentence if explanation.name == _IMPOSSIBLE else "",
         details=details,
         culprit=culprit.index,
         order=order,
@@ -318,7 +321,7 @@ def _answers_before(count: int) -> str:
 
 
 def _describe_dead_end(end: DeadEnd) -> str:
-    return f"possible state {end.state} does not fit the answer: {end.reason}"
+    return f"in the possible state {end.state}: {end.reason}"
 
 
 def _briefly(op: Op) -> str:
@@ -364,7 +367,7 @@ class _Story:
         op = self.counterexample.op
         # If a register's value has a proper origin, it can only be wrong by being too old.
         symptom = phrases.LOST_WRITE if isinstance(model, CasRegister) else phrases.impossible(op)
-        return Explanation(symptom, sentence, "Impossible answer", Acts(self.clock).did(op))
+        return Explanation(symptom, sentence, _IMPOSSIBLE, Acts(self.clock).did(op))
 
     def _of_core(self, model: Model[State]) -> Explanation | None:
         """Explain the violation with the reason that the model's near-linear algorithm gives.

@@ -32,11 +32,12 @@ from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_call, describe_key, describe_outcome
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
-from hearsay.histories.quantities import format_count
+from hearsay.histories.quantities import by_number, format_count
 
 _OPEN: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000
 _SEARCHES_MAX: Final = 40
+_ANSWERS_MAX: Final = 5
 _TEXT_MAX: Final = 200
 
 
@@ -66,25 +67,42 @@ def explain_by_states(
     cause = _cause([part.op(index) for index in end.order], culprit, model)
     evidence = {op.index: op for op in (*cause, *rivals, culprit)}
     clock = clock_for(evidence.values())
-    after = f"after {_briefly(cause[0])}, " if cause else ""
-    others = f" (or {format_count(len(ends) - 1, 'other')})" if len(ends) > 1 else ""
-    given = f", given {' and '.join(map(_briefly, rivals))}" if rivals else ""
+    given = f"given {' and '.join(map(_briefly, rivals))}, " if rivals else ""
+    why = given + _instead(first)
     return Anomaly(
         kind=KIND,
         symptom=phrases.impossible(culprit),
         source=SOURCE,
         evidence=tuple(sorted(evidence)),
         headline=f"Impossible answer{where}: {_briefly(culprit)}",
+        why=why,
         explanation=(
-            f"{f'key {describe_key(key)}: ' if key else ''}{after}the last possible state is"
-            f" {end.state}{others}; {_briefly(culprit)} between {clock(culprit.invoked)} and"
-            f" {clock(culprit.completed)} cannot follow it{given}: {end.reason}"
+            f"{f'key {describe_key(key)}: ' if key else ''}{_briefly(culprit)} between"
+            f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {why}"
         ),
         details=(*(() if is_minimal else (NOT_MINIMAL,)), *prefix_lines(part, first, clock)),
         given="the answers before them",
         culprit=culprit.index,
         order=order_of(first),
     )
+
+
+def _instead(found: SearchCounterexample) -> str:
+    """Say what the model allows in the possible states, in place of the impossible answer."""
+    ends, outcome = found.dead_ends, found.op.outcome
+    assert isinstance(outcome, Ok)
+    if not (found.all_ends and all(end.answer for end in ends)):
+        which = (
+            "the only possible state" if found.all_ends and len(ends) == 1 else "the possible state"
+        )
+        others = f"; it fits none of {format_count(len(ends) - 1, 'other state')} either"
+        return f"in {which} {ends[0].state}: {ends[0].reason}{others if ends[1:] else ''}"
+    answers = sorted({_cut(end.answer) for end in ends}, key=by_number)
+    if len(answers) > _ANSWERS_MAX:
+        answers[_ANSWERS_MAX - 1 :] = [f"one of {len(answers) - _ANSWERS_MAX + 1} others"]
+    either = " or ".join(filter(None, (", ".join(answers[:-1]), answers[-1])))
+    was = _cut(" ".join(map(abridge, outcome.values))) or "empty"
+    return f"the model would answer {either}, but the answer was {was}"
 
 
 def _overlapping(part: History, culprit: Op) -> list[Op]:

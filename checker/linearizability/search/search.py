@@ -48,12 +48,13 @@ class DeadEnd:
 
     ``state`` describes the state, and ``reason`` says why ``SearchCounterexample.op`` cannot
     follow. ``order`` has the op indices of a linearization that leads there, if the search recorded
-    it.
+    it. ``answer`` is that of ``Inconsistent``.
     """
 
     state: str
     reason: str
     order: tuple[int, ...]
+    answer: str = ""
 
 
 class Stretch(Protocol):
@@ -518,6 +519,7 @@ class _Search(Generic[State]):
                     state=self._model.describe(state),
                     reason=after.reason,
                     order=_order(entries[0].trail),
+                    answer=after.answer,
                 )
         return tuple(ends.values())
 

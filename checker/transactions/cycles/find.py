@@ -290,6 +290,8 @@ class _Hunt:
         enough = _WORK_MAX * (len(region.src) + 1_000)
         give_up = _WORK_UNLIMITED if proven else 8 * enough
         seen, most = 0, EXAMPLES_MAX
+        # Of equally short cycles, the first one that is found is kept: make that the earliest.
+        first = first[np.argsort(np.maximum(region.src[first], region.dst[first]), kind="stable")]
         if self._wanted.isdisjoint(RULES_OUT[kind.name + suffix]):
             enough, most = 0, 1
         while len(first) and seen < most and not (seen and self._deadline()):

@@ -40,7 +40,7 @@ class _Entry(NamedTuple):
 
 
 class _Edge(NamedTuple):
-    """One "came before" step of a proof, which leads to ``dst``, a transaction's start or commit.
+    """One "precedes" step of a proof, which leads to ``dst``, a transaction's start or commit.
 
     Attributes:
         why: The reason, in words.
@@ -317,7 +317,7 @@ class Reasons:
         if one.reader >= 0 and other.reader >= 0:
             both = f"{_name(first.writer)} and {_name(second.writer)}"
             key = self._words.key(first.key)
-            yield f"{both} wrote {key}, so one came before the other. But neither is possible:"
+            yield f"{both} wrote {key}, so one must precede the other. But neither is possible:"
             yield f"If {order}: {self._reason(first, second, one)}"
             yield f"If {opposite}: {self._reason(second, first, other)}"
             return
@@ -377,12 +377,12 @@ class Reasons:
 
 
 def _because(order: str, why: str) -> str:
-    """Join a claim such as "T1 came before T2" and its reason, unless the reason restates it."""
+    """Join a claim such as "T1 precedes T2" and its reason, unless the reason restates it."""
     return why if why.startswith(f"{order} in ") else f"{order}: {why}"
 
 
 def _order(one: int, other: int) -> str:
-    return f"{_name(one)} came before {_name(other)}"
+    return f"{_name(one)} precedes {_name(other)}"
 
 
 def _step(src: int, dst: int, kind: int, key: int) -> Step:

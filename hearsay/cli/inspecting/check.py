@@ -15,9 +15,8 @@ import typer
 
 from hearsay.base.errors import BadInput, BadOption, ExitCode, worst
 from hearsay.base.garbage_collection import suspend_collection
-from hearsay.checker.verdict import Invalid
 from hearsay.cli.failures import explain_failure
-from hearsay.cli.terminal import Terminal, print_error, print_json, print_text, screen_width
+from hearsay.cli.terminal import Terminal, print_error, print_json, print_text
 from hearsay.cli.waiting import waiting
 from hearsay.histories.formats.times import UNTIMED
 from hearsay.histories.quantities import format_count
@@ -25,20 +24,14 @@ from hearsay.library.check import check
 from hearsay.library.judgement import Judgement
 from hearsay.report.text import (
     COLOURS,
-    SCREEN_ROWS,
     explanation_lines,
     failure_lines,
     figure_lines,
-    verdict_lines,
 )
-from hearsay.report.wording import in_rows, rows_of
 from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, history_file, is_pipe, name_of_file
 
-OPTIONS_FOR_RUNS: Final = ("--budget", "--json", "--store", "--report")
-"""The options of ``check`` that are allowed when the target is a stored run, not a file.
-
-``--report`` has no effect there: every run gets a report.
-"""
+_FOR_OWN_VERDICT: Final = frozenset({"--budget", "--json", "--store", "--report"})
+"""With only these options a run gets its own verdict again; any other leaves that one as it is."""
 
 
 def check_target(
@@ -55,16 +48,20 @@ def check_target(
     ``options`` are arguments of ``hearsay.check``; ``label`` tells this target from others.
     """
     explains, typed = context.info_name == "explain", _typed(context)
-    if (file := history_file(target, store)) is not None:
+    file = history_file(target, store)
+    if file is not None or not typed.keys() <= _FOR_OWN_VERDICT:
         words = [word for each in typed.values() for word in each]
         command, explain = (
             _command(verb, target, file, words) for verb in (context.info_name, "explain")
         )
-        options = {**options, "command": command}
+        options = {**options, "command": command, "store": store}
         return check_file(
-            file, options, as_json=as_json, explain="" if explains else explain, label=label
+            file or target,
+            options,
+            as_json=as_json,
+            explain="" if explains else explain,
+            label=label,
         )
-    require_options_for_runs(list(typed), target)
     if label and not as_json:
         from hearsay.runs.store import RunStore
 
@@ -78,14 +75,15 @@ def check_target(
 
 
 def check_file(
-    path: Path, options: Mapping[str, Any], *, as_json: bool, explain: str, label: str = ""
+    path: Path | str, options: Mapping[str, Any], *, as_json: bool, explain: str, label: str = ""
 ) -> ExitCode:
-    """Judge a history file with these arguments of ``hearsay.check``, and print the verdict.
+    """Judge a history file, or the run of this name, with these arguments of ``hearsay.check``.
 
-    ``explain`` is the command to suggest when the output is cut to one screen of a terminal; ""
-    means "print everything".  ``label`` goes before the verdict.
+    ``explain`` is the command to suggest for what the summary of a failure leaves out; "" means
+    "print everything".  ``label`` goes before the verdict.
     """
-    with suspend_collection(), waiting(None if is_pipe(path) else path) as progress:
+    file = path if isinstance(path, Path) and not is_pipe(path) else None
+    with suspend_collection(), waiting(file) as progress:
         judgement = check(path, progress=progress, **options)
     for warning in judgement.warnings:
         print_error(f"warning: {warning}")
@@ -114,15 +112,6 @@ def check_run(name: str, store: Path, seconds: float, *, as_json: bool) -> ExitC
     return conclude(run, Terminal())
 
 
-def require_options_for_runs(typed: Sequence[str], target: str) -> None:
-    """Raise ``BadInput`` if one of the ``typed`` options works only for history files."""
-    if foreign := [option for option in typed if option not in OPTIONS_FOR_RUNS]:
-        raise BadInput(
-            f"{foreign[0]}: works only for history files, and {target} is not a file; to judge"
-            " a run with different options, give the path of its journal.jsonl"
-        )
-
-
 def _typed(context: typer.Context) -> dict[str, list[str]]:
     """Return the words of each option that the user typed, even if its value is the default."""
     typed = {}
@@ -136,23 +125,22 @@ def _typed(context: typer.Context) -> dict[str, list[str]]:
     return typed
 
 
-def _command(verb: str | None, target: str, file: Path, options: Sequence[str]) -> str:
+def _command(verb: str | None, target: str, file: Path | None, options: Sequence[str]) -> str:
     """Return the command that reads ``target`` again; a pipe must be filled again for that."""
-    command = shlex.join(("hearsay", verb or "check", "-" if is_pipe(file) else target, *options))
-    return f"... | {command}" if is_pipe(file) else command
+    is_piped = file is not None and is_pipe(file)
+    command = shlex.join(("hearsay", verb or "check", "-" if is_piped else target, *options))
+    return f"... | {command}" if is_piped else command
 
 
 def _say(judgement: Judgement, last: list[str], explain: str, label: str) -> None:
     """Print the verdict, its explanation, and then the lines in ``last``."""
     verdicts, history, console = judgement.verdicts, judgement.history, Terminal()
-    width = screen_width(console)
-    said = label + judgement.sentence
-    lines = list((verdict_lines if explain else explanation_lines)(verdicts, history))
-    if explain and console.is_terminal and rows_of([said, *lines, *last], width) > SCREEN_ROWS:
-        said = in_rows(said, 4, width) if isinstance(judgement.overall, Invalid) else said
-        left = SCREEN_ROWS - rows_of([said, *last], width)
-        lines = failure_lines(verdicts, history, explain, width=width, rows_max=left)
-    console.print(said, style=f"bold {COLOURS[judgement.word]}")
+    lines = (
+        failure_lines(verdicts, history, explain)
+        if explain
+        else explanation_lines(verdicts, history)
+    )
+    console.print(label + judgement.sentence, style=f"bold {COLOURS[judgement.word]}")
     for line in (*lines, *last):
         console.print(line)
 

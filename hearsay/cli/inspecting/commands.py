@@ -158,7 +158,7 @@ def log(
         list[str] | None,
         typer.Option(
             help="Show only this kind of line: operations, faults, run (other events of the run), "
-            "trace (the nodes' traces) or log (the nodes' log files).",
+            "trace (the nodes' traces), log (the nodes' log files) or messages.",
             autocompletion=one_of("report.log:SOURCES"),
             metavar="KIND",
             rich_help_panel=SELECTING,
@@ -204,9 +204,12 @@ def log(
     json: JsonOption = False,
     store: StoreOption = STORE,
 ) -> None:
-    """Show everything that a run recorded, in order of time.
+    """Show what a run recorded, in order of time.
 
-    This includes operations, faults, and the traces and logs of the nodes. Operations alone are
+    A failed run shows the failing key from the first operation of the proof to the last, unless
+    options select something else.
+
+    There are operations, faults, and the traces and logs of the nodes. Operations alone are
     shown as a table: with '--only operations', with a filter on them, or for a history file.
 
     An option that is given several times accepts any of its values.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final, TypeVar
@@ -13,13 +13,13 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.names import MS
 from hearsay.base.spelling import not_one_of
-from hearsay.checker.anomalies import visible_at
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.inspecting.no_match import say_no_match
 from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.call import Failed, Indeterminate, Ok, Txn, function_of, key_of
+from hearsay.histories.call import Failed, Indeterminate, Ok, function_of
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation import (
@@ -32,12 +32,15 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.histories.values import to_json
+from hearsay.judging.inspector import read_traces
+from hearsay.report.data import Story, keys_in, span_of
 from hearsay.report.log import SOURCES, LogLine, read_run_log
+from hearsay.report.story import MARGIN_NS, story_of
 from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 
-WITHIN_MS: Final = 100.0
+WITHIN_MS: Final = MARGIN_NS / MS
 OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
 _JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
 _COLOURS: Final = {"faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
@@ -95,15 +98,10 @@ class LogSelection:
             if outcome not in OUTCOMES and outcome not in _JEPSENS_OUTCOMES:
                 raise BadOption("--outcome", not_one_of(outcome, OUTCOMES))
 
-    def wants_part(self, *, as_json: bool) -> bool:
-        """Return whether only a part is shown: without filters, people get that of the failure."""
-        is_everything = self == LogSelection(within_ms=self.within_ms)
-        return self.around is not None or (is_everything and not as_json)
-
     def accepts_op(self, op: Op, part: Part | None) -> bool:
         kinds = tuple(OUTCOMES[_JEPSENS_OUTCOMES.get(name, name)] for name in self.outcomes)
         return (
-            (not self.keys or not _keys(op).isdisjoint(self.keys))
+            (not self.keys or not set(keys_in(op.call)).isdisjoint(self.keys))
             and (not self.processes or op.process in self.processes)
             and (not self.nodes or op.node in self.nodes)
             and (not self.who or f"p{op.process}" in self.who or op.node in self.who)
@@ -134,50 +132,68 @@ def show_log(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -
     if reasons and others:
         raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
     if reasons or (wanted.sources and not others):
-        part = _show_operations(target, replace(wanted, sources=()), store, as_json=as_json)
-    else:
-        part = _show_lines(RunStore(store).find(target), wanted, as_json=as_json)
-    if part is not None and wanted.around is None:
+        _show_operations(target, replace(wanted, sources=()), store, as_json=as_json)
+        return ExitCode.VALID
+    run = RunStore(store).find(target)
+    is_plain = wanted == LogSelection(within_ms=wanted.within_ms) and not as_json
+    if is_plain and (story := _story(run, wanted.within_ms)):
+        Terminal().print(f"{story.title} (* marks the proof):", style="bold")
+        _print(story.lines)
         Terminal().print(AROUND_FAILURE, style="dim")
+    else:
+        _show_lines(run, wanted, as_json=as_json)
     return ExitCode.VALID
 
 
-def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> Part | None:
+def _story(run: RunDirectory, within_ms: float) -> Story | None:
+    if not isinstance(verdict := run.read_verdict(), Invalid):
+        return None
+    journal = read_journal(run.journal)
+    history, traces = history_of(journal), read_traces(run, journal)
+    return story_of(
+        verdict.anomalies[0], run, history, journal.events, traces, margin_ns=round(within_ms * MS)
+    )
+
+
+def _print(lines: Iterable[LogLine]) -> None:
+    console = Terminal()
+    for line in lines:
+        at = "?" if line.at == FOREVER else f"{line.at / 1e9:.6f}"
+        mark = "*" if line.is_proof else " "
+        text = f"{mark}{at:>10} s  {line.source:10}  {line.who:5}  {line.text}"
+        console.print(text, style="bold" if line.is_proof else _COLOURS.get(line.source))
+
+
+def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> None:
     log, part = read_run_log(run), None
     require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
-    if wanted.wants_part(as_json=as_json):
+    if wanted.around is not None:
         history = history_of(read_journal(run.journal))
         part = part_around(wanted.around, wanted.within_ms, run, history)
     lines = _select("line", log, LogSelection.accepts_line, wanted, part, as_json=as_json)
+    marked = frozenset() if part is None else part.ops
+    shown = [replace(it, is_proof=True) if it.op in marked else it for it in lines[: wanted.first]]
     if as_json:
-        for line in lines[: wanted.first]:
+        for line in shown:
             print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
-        return part
-    console = Terminal()
-    for line in lines[: wanted.first]:
-        marked = part is not None and line.op in part.ops
-        at = "?" if line.at == FOREVER else f"{line.at / 1e9:.6f}"
-        text = f"{at:>10} s  {line.source:10}  {line.who:4}  {line.text}"
-        console.print(text, style="bold reverse" if marked else _COLOURS.get(line.source))
+        return
+    _print(shown)
     if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
         left_out = format_count(untimed, "log line")
-        console.print(f"({left_out} without a time; '--only log' shows them)", style="dim")
-    return part
+        Terminal().print(f"({left_out} without a time; '--only log' shows them)", style="dim")
 
 
-def _show_operations(
-    target: str, wanted: LogSelection, store: Path, *, as_json: bool
-) -> Part | None:
+def _show_operations(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -> None:
     source, part = read_source(target, store), None
     ops = source.history.ops
-    require_known("--key", wanted.keys, (key for op in ops for key in _keys(op)))
+    require_known("--key", wanted.keys, (key for op in ops for key in keys_in(op.call)))
     require_known("--process", wanted.processes, (op.process for op in ops))
     require_known("--node", wanted.nodes, (op.node for op in ops if op.node))
     require_known(
         "--who", wanted.who, (it for op in ops for it in (f"p{op.process}", op.node) if it)
     )
     require_known("--f", wanted.functions, (function_of(op.call) for op in ops))
-    if wanted.wants_part(as_json=as_json):
+    if wanted.around is not None:
         part = part_around(wanted.around, wanted.within_ms, source.run, source.history)
     chosen = _select("operation", ops, LogSelection.accepts_op, wanted, part, as_json=as_json)
     shown = chosen[: wanted.first]
@@ -190,7 +206,6 @@ def _show_operations(
             console.print(_table(shown, frozenset() if part is None else part.ops))
         said = format_count(len(shown), "operation")
         console.print(said + (f", {left_out:,} more" if left_out else ""))
-    return part
 
 
 def _select(
@@ -217,12 +232,6 @@ def _concerned(line: LogLine) -> set[str]:
     return set(line.who.split(",")) - {""}
 
 
-def _keys(op: Op) -> frozenset[str]:
-    if isinstance(op.call, Txn):
-        return frozenset(step.key for step in op.call.micro)
-    return frozenset((key_of(op.call),))
-
-
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
     clock = clock_for(ops)
     has_nodes = any(op.node for op in ops)
@@ -247,8 +256,10 @@ def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
 # Find the time window that ``--around`` selects, near an operation or the run's failure.
 
 FAILURE: Final = "failure"
-AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows the whole run."
-"""The note below a listing that shows only the time around the failure, as it does by default."""
+AROUND_FAILURE: Final = (
+    "'--around failure' adds other keys, failed calls and all traces; '--from 0' shows everything."
+)
+"""The note below what a failed run shows by default."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -265,55 +276,28 @@ class Part:
         return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
 
 
-def part_around(
-    around: str | None, within_ms: float, run: RunDirectory | None, history: History
-) -> Part | None:
+def part_around(around: str, within_ms: float, run: RunDirectory | None, history: History) -> Part:
     """Return the window that the ``--around`` value selects, widened by ``within_ms`` each way.
-
-    If ``around`` is ``None``, return the part around the run's failure, or ``None`` if the run did
-    not fail.
 
     Raises:
         BadInput: There is no such operation or no failure; the message names the option.
     """
-    if around is not None and around.isdecimal():
+    if around.isdecimal():
         if int(around) >= len(history.ops):
             raise BadOption("--around", f"the run has no operation {around}")
-        return _part(history, frozenset((int(around),)), int(around), None, within_ms)
-    if around not in (None, FAILURE):
-        raise BadOption(
-            "--around", f"{around!r} is neither the number of an operation nor {FAILURE!r}"
+        op = history.op(int(around))
+        began, ended = op.invoked, op.invoked if op.completed == FOREVER else op.completed
+        return Part(
+            begin=began - within_ms * MS, end=ended + within_ms * MS, ops=frozenset({op.index})
         )
-    verdict = None if run is None else run.read_verdict()
-    if isinstance(verdict, Invalid):
-        first = verdict.anomalies[0]
-        ops = frozenset(index for index in first.evidence if index < len(history.ops))
-        last = max(ops, key=lambda index: _end(history, index), default=None)
-        culprit = last if first.culprit is None else first.culprit
-        return _part(history, ops, culprit, visible_at(first, history), within_ms)
-    if around == FAILURE:
-        raise BadOption(
-            "--around", "no failure is known in this run; 'hearsay check' looks for one"
-        )
-    return None
-
-
-def _part(
-    history: History, ops: frozenset[int], op: int | None, at: int | None, within_ms: float
-) -> Part | None:
-    """Return the time window that covers operation ``op`` and time ``at``, plus a margin.
-
-    Either may be ``None``. If both are, return ``None``.
-    """
-    times = [] if at is None else [at]
-    if op is not None:
-        times += [history.op(op).invoked, _end(history, op)]
-    if not times:
-        return None
-    margin = within_ms * 1e6
-    return Part(begin=min(times) - margin, end=max(times) + margin, ops=ops)
-
-
-def _end(history: History, index: int) -> int:
-    op = history.op(index)
-    return op.invoked if op.completed == FOREVER else op.completed
+    if around != FAILURE:
+        problem = f"{around!r} is neither the number of an operation nor {FAILURE!r}"
+        raise BadOption("--around", problem)
+    if not isinstance(verdict := run and run.read_verdict(), Invalid):
+        problem = "no failure is known in this run; 'hearsay check' looks for one"
+        raise BadOption("--around", problem)
+    first = verdict.anomalies[0]
+    if (span := span_of(first, history)) is None:
+        raise BadOption("--around", "the time of this run's failure is not known")
+    margin = within_ms * MS
+    return Part(begin=span.began - margin, end=span.ended + margin, ops=frozenset(first.evidence))

@@ -130,10 +130,7 @@ class TerminalWatcher(RunWatcher):
         return StatusLine(meanwhile, options, now)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:
-        if self.quiet:
-            return nullcontext(CheckProgress())
-        self.console.print("checking ...", style="dim")
-        return waiting()
+        return nullcontext(CheckProgress()) if self.quiet else waiting()
 
     def unjudged(self, run: RunDirectory) -> None:
         said = f"The run is stored, but not judged; to judge it: {run.command('check')}"
@@ -153,7 +150,7 @@ SHOWN_PER_SECOND: Final = 4
 
 
 class StatusLine:
-    """The progress of a live run: a status line on a terminal, else a line for each phase.
+    """The progress of a live run: a status line on a terminal, else a line when it begins.
 
     Each fault and each death of a node is printed as it happens, and stays on the screen.
     """
@@ -184,8 +181,8 @@ class StatusLine:
 
     def enter_phase(self, phase: Phase, over: Nanos) -> None:
         self._phase, self._phase_over = phase, over
-        if not self._console.is_terminal:
-            self._say(self._now(), self._doing())
+        if phase is Phase.MAIN and not self._console.is_terminal:
+            self._say(self._now(), phase.value)
 
     def _doing(self) -> str:
         """Return the current phase in words and, except for the main phase, its remaining time."""
@@ -198,7 +195,7 @@ class StatusLine:
 
     def saw(self, event: Event) -> None:
         match event:
-            case Invoked() | Opened() | Note():
+            case Invoked() | Opened() | Note() | Settled():
                 pass
             case Completed() if isinstance(event.outcome, Ok):
                 self._ok += 1
@@ -218,8 +215,6 @@ class StatusLine:
                 self._say(event.time, f"{node} died by itself: {status}", style="red")
             case LogAlarm(node=node, line=line):
                 self._say(event.time, f"{node} logged: {line}", style="red")
-            case Settled():
-                self._say(event.time, event.words)
             case _:
                 assert_never(event)
 

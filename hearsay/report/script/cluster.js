@@ -64,10 +64,12 @@ export function stateAt(node, time) {
   const role = valueAt(node.roles, time), source = valueAt(node.sources, time);
   const index = valueAt(node.logIndex, time), term = valueAt(node.logTerm, time);
   const isUp = !down && !isUnborn;
+  // A node that has been restarted, and has not told its role yet, need not have the term that it had before.
+  const isStarting = isUp && role !== null && !ROLES[role] && node.roles.value.some((one) => ROLES[one] === "follower");
   return {
     life: isUnborn ? "not started" : down ? `down${down[2] ? `: ${down[2]}` : ""}` : isPaused ? "paused" : "running",
     role: isUp && role !== null ? ROLES[role].replace("_", "-") : "",
-    term: valueAt(node.terms, time),
+    term: isStarting ? null : valueAt(node.terms, time),
     commit: valueAt(node.commits, time),
     last: index === null ? "–" : `${grouped(index)} (term ${term})`,
     source: isUp && role !== null && ROLES[role] === "follower" && source !== null ? names[source] : "",

@@ -7,7 +7,7 @@
  * @typedef {{name: string, boots: [number, number, number][], down: [number, number, string][], roles: Track,
  *   terms: Track, commits: Track, logIndex: Track, logTerm: Track, sources: Track}} NodeLife
  * @typedef {{kind: string, at: number, from: number, to: number, evidence: number[], culprit: number | null,
- *   order: number[], nodes: string[], names: Record<string, string>, states: string[]}} Anomaly `names` maps the
+ *   order: number[], nodes: string[], names: Record<string, string>, keys: string[]}} Anomaly `names` maps the
  *   index of each operation in a dependency cycle to the name of its transaction
  */
 

@@ -51,12 +51,12 @@ function link(index, kind) {
 /** @param {number} row */
 function operation(row) {
   const proves = anomalies.flatMap((one) => (one.evidence.includes(ops.index[row]) ? [one.kind] : []));
-  const ended = completedAt(row), begun = ops.invoked[row], client = ops.clients[ops.lane[row]], process = ops.process[row];
+  const ended = completedAt(row), begun = ops.invoked[row];
   return part(`Operation #${ops.index[row]}`, [
     element("p", `${callOf(row)}  ${answerOf(row)}`, "call"),
     facts([
       ["outcome", ["ok: this was the answer", "failed: it certainly took no effect", "unknown: it may have taken effect, or may yet"][ops.outcome[row]]],
-      ["made by", process === client ? `process ${process}` : `process ${process} (client ${client})`],
+      ["made by", `process ${ops.process[row]}`],
       ["called", instant(begun)],
       ["answered", ended < 0 ? "never" : `${instant(ended)}, after ${duration(ended - begun)}`],
       ["nodes", ops.trail[row] < 0 ? "" : ops.texts[ops.trail[row]]],
@@ -84,7 +84,7 @@ function linearization(row) {
     const broken = document.createElement("ul");
     broken.className = "order";
     broken.append(link(culprit, culprit === index ? "here broken" : "broken"));
-    more.push(broken, ...anomaly.states.map((state) => element("p", state, "dim")));
+    more.push(broken);
   }
   const title = index === culprit ? "The order that explains all answers before it"
     : `Number ${grouped(place + 1)} of ${grouped(order.length)} in the order that explains them`;

@@ -60,6 +60,13 @@ export function apply() {
   return keep(mask);
 }
 
+/** Show only the operations on `key`, unless all are on it. @param {string} key */
+export function showKey(key) {
+  if (ops.keys.length < 2) return;
+  selects.key.value = `${ops.keys.indexOf(key)}`;
+  apply();
+}
+
 export function clear() {
   for (const select of Object.values(selects)) select.value = "";
   field.value = "";

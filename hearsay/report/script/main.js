@@ -104,6 +104,7 @@ function startPlots() {
   if (meanwhile && first === 0 && faults.length) meanwhile.textContent = `At ${seconds(anomalies[0].at, 1e6)}, ${bands.faultsAround(anomalies[0].at)}.`;
   if (first >= 0) {
     goTo(first);
+    if (anomalies[first].keys.length === 1) filters.showKey(anomalies[first].keys[0]);
     // In a narrow window, the details of a selection would cover part of the plots.
     if (!matchMedia("(min-width: 1200px)").matches) pickOp(-1);
   } else {

@@ -199,9 +199,16 @@ function drawLabels(context) {
   context.fillStyle = colour("muted");
   context.textAlign = "right";
   context.textBaseline = "middle";
-  ops.clients.forEach((client, lane) => {
+  // After a call without an answer, a new process takes over the row. Name those that are in view.
+  const first = [...ops.clients], last = [...ops.clients];
+  for (let row = 0; row < ops.count && ops.invoked[row] <= view.to; row++) {
+    if (ops.invoked[row] <= view.from) first[ops.lane[row]] = ops.process[row];
+    last[ops.lane[row]] = ops.process[row];
+  }
+  first.forEach((process, lane) => {
     if (topOf(lane + 1) < TOP || topOf(lane) > bottom - rowHeight / 2) return;
-    context.fillText(`client ${client}`, GUTTER - 8, topOf(lane + 0.5));
+    const name = process === last[lane] ? `process ${process}` : `p${process} … p${last[lane]}`;
+    context.fillText(name, GUTTER - 8, topOf(lane + 0.5));
   });
 }
 

@@ -215,7 +215,7 @@ def outcome_without_answer(completion: HistoryEntry | None) -> Failed | Indeterm
         return UNFINISHED
     if completion.type == "fail":
         return Failed(completion.error or "failed")
-    return Indeterminate(completion.error or "unknown")
+    return Indeterminate(completion.error or "no reason given")
 
 
 def are_keyed(entries: Sequence[HistoryEntry]) -> bool:

@@ -90,7 +90,7 @@ class ProxyLayer(LinkLayer):
                 for link, gate in self._gates.items():
                     if link.target != CLIENTS:
                         back = self._gates[Link(link.target, link.source)]
-                        listens = service == services[0] or link.source == CLIENTS
+                        listens = self._listens(link, service)
                         lines = has_lines and link.source != CLIENTS
                         proxy = Proxy(gate, back, multiplexed, listens=listens, has_lines=lines)
                         self._proxies[link, service] = proxy
@@ -123,6 +123,17 @@ class ProxyLayer(LinkLayer):
     def shared_address(self, node: str, service: str) -> Address:
         """Return the host and port where everybody reaches ``service`` of ``node``."""
         return self._shared[node, service].address
+
+    def targets(self) -> dict[int, str]:
+        """Return the node behind each port on which the layer listens."""
+        ports = {shared.address[1]: node for (node, _), shared in self._shared.items()}
+        for (link, service), proxy in self._proxies.items():
+            if link.source != link.target and self._listens(link, service):
+                ports[proxy.address[1]] = link.target
+        return ports
+
+    def _listens(self, link: Link, service: str) -> bool:
+        return service == self._first_service or link.source == CLIENTS
 
     def retarget(self, node: str, host: str, port: int, service: str | None = None) -> None:
         """Record that ``node`` listens at ``host`` (an IPv4 address) and ``port`` from now on.

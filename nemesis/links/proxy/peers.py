@@ -13,11 +13,10 @@ import socket
 import struct
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.linux import read_as_owner
+from hearsay.system_under_test.processes.ports import sockets_of
 
 _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": "0A", "udp": "07"}
@@ -170,13 +169,6 @@ _HEADER: Final = struct.Struct("=IHHII")
 """Length, type, flags, sequence, port: the beginning of every netlink message."""
 
 
-def sockets_of(pid: int) -> set[int]:
-    """Return the inodes of the sockets that a process has open; none if it is gone."""
-    with suppress(OSError):
-        return read_as_owner(tree.PROC / str(pid), _sockets_in)
-    return set()
-
-
 def ask_kernel(question: bytes, *, about_all: bool = False) -> Iterator[bytes]:
     """Send a request of sock_diag(7); yield the description of each socket that it asks about.
 
@@ -196,13 +188,3 @@ def ask_kernel(question: bytes, *, about_all: bool = False) -> Iterator[bytes]:
             if not about_all:
                 return
             answers = answers[length:]
-
-
-def _sockets_in(process: Path) -> set[int]:
-    inodes = set()
-    for file in os.listdir(process / "fd"):  # noqa: PTH208  Paths would take three times as long.
-        with suppress(FileNotFoundError):  # The file was closed meanwhile.
-            link = os.readlink(f"{process}/fd/{file}")  # noqa: PTH115
-            if link.startswith("socket:["):
-                inodes.add(int(link.removeprefix("socket:[")[:-1]))
-    return inodes

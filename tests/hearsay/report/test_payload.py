@@ -20,6 +20,7 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import pair
 from hearsay.report import payload
+from hearsay.report.data import keys_in
 from hearsay.report.payload import (
     ROWS_MAX,
     UNKNOWN,
@@ -28,7 +29,6 @@ from hearsay.report.payload import (
     cluster_payload,
     evidence_of,
     faults_payload,
-    keys_of,
     ops_payload,
     pack,
     run_span,
@@ -147,8 +147,8 @@ def test_columns_say_what_the_history_says() -> None:
 
 
 def test_a_transaction_is_about_the_keys_of_its_steps() -> None:
-    assert keys_of(Txn("store", (Read("x"), Append("y", 1), Read("x")))) == ("x", "y")
-    assert keys_of(Txn("store", ())) == ("store",)
+    assert keys_in(Txn("store", (Read("x"), Append("y", 1), Read("x")))) == ("x", "y")
+    assert keys_in(Txn("store", ())) == ("store",)
 
 
 @given(st.lists(st.integers(-(2**52), 2**52)))
