@@ -14,6 +14,7 @@ from itertools import islice, takewhile
 from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.mistakes import UserCodeFailed
+from hearsay.checker.anomalies import visible_at
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
@@ -61,11 +62,14 @@ Violation: TypeAlias = Callable[[Budget], Anomaly]
 """A violation that is certain; calling it searches for small evidence within a budget."""
 
 
+_EXPLAINED_MAX: Final = 100
+
+
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
     """One key's problem (None if it is linearizable), and the name of the algorithm used.
 
-    ``at`` is about when a violation became visible.
+    ``at`` is about when a violation became visible; a search that looks ahead says less.
     """
 
     problem: Violation | Inconclusive | None
@@ -151,9 +155,7 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
             judge = partial(_judge_guarded, parts, known, more, small_ops_max)
             judged |= dict(zip(hard, each(judge, hard), strict=True))
             hard = _undecided(hard, judged)
-    in_time = sorted(parts, key=lambda key: judged[key].at)  # Only the first few are explained.
-    violations = {key: it for key in in_time if callable(it := judged[key].problem)}
-    anomalies = _explained(history, violations, parts, known, budget)
+    anomalies = _explained(history, judged, parts, known, budget)
     return _summary(history, [judged[key] for key in parts], anomalies)
 
 
@@ -301,7 +303,7 @@ def _summary(
 
 def _explained(
     history: History,
-    violations: Mapping[str, Violation],
+    judged: Mapping[str, KeyVerdict],
     parts: Mapping[str, History],
     model: Model[State],
     budget: Budget,
@@ -310,10 +312,19 @@ def _explained(
 
     Those that no verdict shows only count.
     """
+    keys = sorted(parts, key=lambda key: judged[key].at)
+    violations = {key: it for key in keys if callable(it := judged[key].problem)}
     if not violations:
         return []
     budget = budget.for_evidence()
-    shown = [violation(budget) for violation in islice(violations.values(), SHOWN_MAX)]
+    shown: list[Anomaly] = []
+    earliest: int = FOREVER
+    for key, violation in islice(violations.items(), _EXPLAINED_MAX):
+        # A key that is not shown must not hide the first violation.
+        if len(shown) >= SHOWN_MAX and (judged[key].at >= earliest or budget.deadline()):
+            break
+        shown.append(violation(budget))
+        earliest = min(earliest, visible_at(shown[-1], history) or FOREVER)
     counted = len(violations) - len(shown)
     if isinstance(model, Guarded):
         return shown + shown[-1:] * counted

@@ -195,6 +195,8 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
         what, _ = words.describe_miss(missed, reader, "it" if reader == writer else writer)
         if len(cycle.steps) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
+        if reader == writer and all(step.kind in (PROCESS, REALTIME) for step in cycle.steps[:-1]):
+            return f"{what} in an earlier transaction"
         return f"{what}, although {_why_first(cycle, words)}"
     title = title_of(cycle.name)
     if cycle.name.endswith("-process"):

@@ -208,7 +208,10 @@ def _hint(anomaly: Anomaly, history: History) -> str:
     """Name the likely mistake behind a read of something that had not been written; else ""."""
     if _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom)):
         return ""
-    seen = set(map(describe_value, first_seen(history).values()))
+    seen = set(map(describe_value, first_seen(history, untouched=True).values()))
+    if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.
+        return ""
+    seen |= set(anomaly.elements)
     if len(seen) == 1 and seen <= _ZEROS:
         return f"a key that was never written must be read as null (None), not as {min(seen)}"
     return (

@@ -35,7 +35,8 @@ class ProcessFailed(LiveError):
         self.last_log_lines = last_log_lines
 
     def __str__(self) -> str:
-        said = fatal_line(self.last_log_lines).strip()
+        lines = (fatal_line(self.last_log_lines), *self.last_log_lines[-1:])
+        said = "; ".join(dict.fromkeys(filter(None, map(str.strip, lines))))
         return f"{self.problem}; its output says: {said}" if said else self.problem
 
 

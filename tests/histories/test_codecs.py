@@ -178,7 +178,7 @@ def readings(codec: Codec, *calls: Asked) -> list[Reading]:
 def test_a_function_is_a_call(codec: Codec, asked: Asked, expected: Exchange) -> None:
     assert readings(codec, asked) == [expected]
     f, given, _, _ = asked
-    for kind, outcome in (("fail", Failed("failed")), ("info", Indeterminate("unknown"))):
+    for kind, outcome in (("fail", Failed("failed")), ("info", Indeterminate("no reason given"))):
         (ended,) = readings(codec, (f, given, kind, None))
         assert isinstance(ended, Exchange)
         assert ended.outcome == outcome
@@ -238,7 +238,7 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
         ("read", [9, None], "ok", [9, [2]]),
     ) == [
         Exchange(Write("9.1", 1), Ok()),
-        Exchange(Write("9.2", 1), Indeterminate("unknown")),
+        Exchange(Write("9.2", 1), Indeterminate("no reason given")),
         Exchange(snapshot, Ok(None, 1)),
     ]
 

@@ -95,7 +95,7 @@ def _instead(found: SearchCounterexample) -> str:
         which = (
             "the only possible state" if found.all_ends and len(ends) == 1 else "the possible state"
         )
-        others = f"; it fits none of {format_count(len(ends) - 1, 'other state')} either"
+        others = f"; it does not fit {format_count(len(ends) - 1, 'other state')} either"
         return f"in {which} {ends[0].state}: {ends[0].reason}{others if ends[1:] else ''}"
     answers = sorted({_cut(end.answer) for end in ends}, key=by_number)
     if len(answers) > _ANSWERS_MAX:

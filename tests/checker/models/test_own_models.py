@@ -242,7 +242,7 @@ def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None
     anomaly = anomaly_of(check(History.of(ops), Jobs()))
     assert anomaly.culprit == late.index
     assert len(anomaly.evidence) == 2
-    assert "the last possible state is [" in anomaly.explanation
+    assert "in the possible state [" in anomaly.explanation
     assert '"tmp"' in anomaly.headline
 
 

@@ -86,7 +86,7 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
     (anomaly,) = broken(FRACTURED, "serializable").anomalies
     assert anomaly.evidence == (0, 1, 2)
     assert anomaly.details[3:] == (
-        "T2 came before T1: T3 read y from T2, so T3 must see T2's writes. "
+        "T2 precedes T1: T3 read y from T2, so T3 must see T2's writes. "
         "Yet T3 read x -> 1 from T1, not the 2 from T2, so T1 wrote x last",
         "T3 read x from T1, so T3 must see T1's writes",
         "But T3 read y -> 2 from T2, not the 1 from T1",
@@ -97,10 +97,10 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
 def test_evidence_against_both_orders_is_given_if_neither_is_settled() -> None:
     (anomaly,) = broken(DISAGREEING, "strong-session-serializable").anomalies
     assert anomaly.details[6:9] == (
-        "T1 and T2 wrote x, so one came before the other. But neither is possible:",
-        "If T1 came before T2: T4 read x from T2 and T4 came before T6 in process 3, "
+        "T1 and T2 wrote x, so one must precede the other. But neither is possible:",
+        "If T1 precedes T2: T4 read x from T2 and T4 precedes T6 in process 3, "
         "so T6 must see T2's writes. Yet T6 read x -> 1 from T1, not the 2 from T2",
-        "If T2 came before T1: T3 read x from T1 and T3 came before T5 in process 2, "
+        "If T2 precedes T1: T3 read x from T1 and T3 precedes T5 in process 2, "
         "so T5 must see T1's writes. Yet T5 read x -> 2 from T2, not the 1 from T1",
     )
 

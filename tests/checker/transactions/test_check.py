@@ -182,8 +182,8 @@ def kinds(text: str, workload: str) -> set[str]:
     [
         (
             "G-cursor",
-            "Lost update on x: process 1 read [] and wrote x, without having seen what process 0 "
-            "wrote in between",
+            "Lost update on x: process 1 read [] and wrote x, on top of a write of process 0 that"
+            " it had not seen",
         ),
         ("G0", "transactions overwrote each other in a cycle (processes 0 and 1 on x and y)"),
         ("G1a", "process 1 read x -> [1], but process 0, which wrote 1, had failed"),
@@ -224,9 +224,9 @@ def test_every_edge_is_justified_from_the_operations() -> None:
     assert verdict.anomalies[0].details == (
         "T1 = op 0, process 0: read x -> []; append y 1",
         "T2 = op 1, process 1: read y -> []; append x 1",
-        "T1 came before T2: T1 read x -> [], without the 1 that T2 appended, as the read of "
+        "T1 must precede T2: T1 read x -> [], without the 1 that T2 appended, as the read of "
         "x -> [1] in op 2 shows",
-        "But T2 came before T1: T2 read y -> [], without the 1 that T1 appended, as the read of "
+        "But T2 must precede T1: T2 read y -> [], without the 1 that T1 appended, as the read of "
         "y -> [1] in op 2 shows",
         "breaks repeatable-read, update-serializable and all stronger levels, "
         "such as serializable; also a case of G-update",
@@ -238,8 +238,8 @@ def test_an_append_that_no_read_ever_saw_is_missed_by_whoever_saw_all_others() -
     verdict = check(parse_history(LISTS["G-single-realtime"]))
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].details[2:4] == (
-        "T1 came before T2: T1 ended at event 4, before T2 began at event 5",
-        "But T2 came before T1: T2 read x -> [], without the 1 that T1 appended "
+        "T1 must precede T2: T1 ended at event 4, before T2 began at event 5",
+        "But T2 must precede T1: T2 read x -> [], without the 1 that T1 appended "
         "(no read ever saw it)",
     )
 
@@ -388,6 +388,6 @@ def test_a_lost_update_is_described_wherever_its_cycle_begins() -> None:
     assert isinstance(verdict, Invalid)
     (lost,) = [found.headline for found in verdict.anomalies if found.kind == "G-cursor"]
     assert lost == (
-        "Lost update on x: process 0 read [] and wrote x, without having seen what process 1 wrote "
-        "in between"
+        "Lost update on x: process 0 read [] and wrote x, on top of a write of process 1 that it"
+        " had not seen"
     )

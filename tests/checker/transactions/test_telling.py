@@ -34,10 +34,13 @@ def anomalies(text: str, model: str) -> Sequence[Anomaly]:
 def test_cycle_leaves_out_what_a_process_did_in_between(model: str) -> None:
     (anomaly,) = anomalies(OWN_WRITE_MISSED, model)
     assert anomaly.evidence == (0, 4)
-    assert anomaly.headline == "process 0 read x -> nil, not the 1 that it wrote before"
+    assert (
+        anomaly.headline
+        == "process 0 read x -> nil, not the 1 that it wrote in an earlier transaction"
+    )
     assert anomaly.details[2:4] == (
-        "T1 came before T2: process 0 executed T1, then T2",
-        "But T2 came before T1: T2 read x -> nil, not the 1 that T1 wrote",
+        "T1 must precede T2: process 0 executed T1, then T2",
+        "But T2 must precede T1: T2 read x -> nil, not the 1 that T1 wrote",
     )
 
 

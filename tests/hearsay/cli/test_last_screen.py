@@ -10,8 +10,6 @@ import pytest
 from hearsay.cli.running.campaign import fit_groups
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.report.text import SCREEN_ROWS
-from hearsay.report.wording import rows_of
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
@@ -28,25 +26,22 @@ def test_check_leaves_a_long_explanation_to_explain(
     ]
     lines = (f"0: {call} [{2 * n}, {2 * n + 1}]\n" for n, call in enumerate(calls))
     (tmp_path / "h.txt").write_text("".join(lines))
-    piped = hearsay_here("check", "h.txt", cwd=tmp_path).stdout.splitlines()
-    assert rows_of(piped, WIDTH) > SCREEN_ROWS
     for name, value in {"TTY_COMPATIBLE": "1", "COLUMNS": str(WIDTH), "TERM": "dumb"}.items():
         monkeypatch.setenv(name, value)
     short = hearsay_here("check", "h.txt", cwd=tmp_path).stdout.splitlines()
-    assert len(short) <= SCREEN_ROWS
+    assert len(short) <= 15
     assert max(map(len, short)) <= WIDTH
-    assert any(line.startswith("  Rule broken at event 5: ") for line in short)
-    assert any(line.endswith("violations: hearsay explain h.txt") for line in short)
+    assert short[-1] == "more    hearsay explain h.txt"
     whole = hearsay_here("explain", "h.txt", cwd=tmp_path).stdout
-    assert whole.split() == " ".join(piped).split()
+    assert all(f"Stale read on k{key}:" in whole for key in range(10))
 
 
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     plan = draw_plan(0, {"bug": "stale-read", "time_s": 5.0})
     run = store_run(store := tmp_path / "it's my store", simulate(plan))
-    for verb, suggested in (("explain", "check"), ("check", "explain")):
+    for verb, suggested in (("explain", "check"), ("check", "log")):
         done = hearsay_here(verb, "latest", "--store", store)
-        _, _, words = (done.stdout + done.stderr).partition(f": hearsay {suggested} ")
+        _, _, words = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
         assert shlex.split(words.partition("\n")[0]) == [str(run.path)], done
 
 

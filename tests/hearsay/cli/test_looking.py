@@ -112,7 +112,9 @@ def test_a_missing_file_is_not_taken_for_a_run(typed: str, tmp_path: Path) -> No
 def test_all_sources_are_merged_by_time(run: RunDirectory, history: History) -> None:
     log = read_run_log(run)
     assert [line.at for line in log] == sorted(line.at for line in log)
-    assert {line.source for line in log} == set(SOURCES) - {"log"}, "simulated nodes log none"
+    assert {line.source for line in log} == set(SOURCES) - {"log", "messages"}, (
+        "a simulation stores neither"
+    )
     ended = sum(op.completed != FOREVER for op in history.ops)
     said = sum(line.source == "operations" for line in log)
     assert len(history.ops) + ended <= said <= 2 * len(history.ops)

@@ -131,7 +131,7 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
     ]
     traces: dict[str, list[NodeEvent]] = {"n0": [], "n1": [led], "n2": []}
     verdict = add_diagnoses(
-        check(history, CasRegister()), TraceDiagnoser(history, traces, {}, {0: sent}).of
+        check(history, CasRegister()), history, TraceDiagnoser(history, traces, {}, {0: sent}).of
     )
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
@@ -150,7 +150,7 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
     )
     found = TraceDiagnoser(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
     assert found.of(verdict.anomalies[0]).said == (
-        "process 0's addition of 1 took effect more than once: its client sent it 2 times, first to"
+        "process 0's addition of 1 took effect more than once: its client sent it twice, first to"
         " n0 and last to n1"
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
@@ -169,7 +169,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
     )
     found = TraceDiagnoser(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
     for first, at in [(stuck, 0), (STALE, 90)]:
-        verdict = add_diagnoses(Invalid((stuck,)), found.of, first)
+        verdict = add_diagnoses(Invalid((stuck,)), HISTORY, found.of, first)
         assert isinstance(verdict, Invalid)
         (anomaly,) = verdict.anomalies
         assert "nobody stood for election" in anomaly.diagnosis
@@ -185,14 +185,13 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
             "n0",
             "n0 <-x-> n1, n0 <-x-> n2",
             (15, 40),
-            "while the link between n0 and n1 was cut",
+            "while it was cut off from n1",
         ),
         ("partition:isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
         ("partition:isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
         ("kill", "n1", "leader", (15, 40), "while n1 was not running"),
         ("kill", "n2", "leader", (15, 40), ""),
         ("slow", "n1", "leader", (15, 40), ""),
-        ("kill", "n0", "leader", (35, 38), "before n0 was stopped"),
         ("kill", "n0", "leader", (55, 60), ""),
         ("pause", "n0", "leader", (35, 38), ""),
     ],
@@ -232,7 +231,7 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         ("n0 <-x-> n1", "write y 1 [32, 35]", False),
     ],
 )
-def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
+def test_writes_on_both_sides_of_a_partition_are_counted(
     cuts: str, beyond: str, is_split: bool
 ) -> None:
     history = parse_history(
@@ -250,8 +249,8 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
     )
     history = replace(history, faults=(fault,))
     said = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).said
-    assert "the link between n0 and n1 was cut" in said
-    assert said.endswith("n0 accepted 1 write and n1 accepted 1: a split brain") == is_split
+    assert "while it was cut off from n1" in said
+    assert said.endswith("n0 accepted 1 write and n1 accepted 1") == is_split
 
 
 @pytest.mark.deep

@@ -46,7 +46,7 @@ def test_text_json_and_report_list_what_was_checked(tmp_path: Path) -> None:
     verdict = hearsay.check(write(tmp_path, LEADS), report=True)
     assert verdict.report is not None
     for text in (str(verdict), verdict.report.read_text()):
-        assert "invariants checked: election safety" in text
+        assert ": election safety" in text
         assert "log matching (needs entries" in text
     (tmp_path / "verdict.json").write_text(verdict.to_json())
     assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts

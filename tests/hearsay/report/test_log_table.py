@@ -37,7 +37,7 @@ def test_logs_that_do_not_match_are_shown_where_they_part_and_where_they_meet_ag
     verdicts: dict[str, Verdict] = {"raft": Invalid((anomaly,))}
     history = History(())
     assert f"    {table[2]}" in explanation_lines(verdicts, history)
-    assert f"    {table[2]}" in failure_lines(verdicts, history, "", width=100, rows_max=25)
+    assert f"    {table[2]}" in failure_lines(verdicts, history, "")
     assert '<tr class="marked"><th scope="row">2</th>' in render(report_of(history, verdicts))
 
 

@@ -51,7 +51,7 @@ def _history(verb: str, lines: tuple[str, ...]) -> History:
         ("add", (_read([*ALL[:9], 7, *ALL[9:]]),), "shows 7", "108, 7, 109"),
         ("add", (_read([7, *ALL]), "1: add k 7 [800, 801]"), "add it only at", "[7, 100, ..."),
         ("add", (_read([7, *ALL]), "1: add k 7: failed [1, 2]"), "as failed", "[7, 100, ..."),
-        ("add", (_read([*ALL, 110]),), "110 appears 2 times", "109, 110, 111"),
+        ("add", (_read([*ALL, 110]),), "110 appears twice", "109, 110, 111"),
         ("add", (REMOVAL, _read(ALL)), "had removed it", "109, 110, 111"),
         ("add", (REMOVAL, _read(_without(110, 112))), "a set without 112", "(without 112)"),
     ],

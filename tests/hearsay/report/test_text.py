@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.notation import parse_history
@@ -22,61 +23,62 @@ def anomaly(kind: str, *evidence: int, details: tuple[str, ...] = ()) -> Anomaly
     )
 
 
-def screen(verdicts: Mapping[str, Verdict], width: int = 120, rows_max: int = 17) -> list[str]:
-    return failure_lines(verdicts, HISTORY, "hearsay explain it", width=width, rows_max=rows_max)
+def screen(verdicts: Mapping[str, Verdict]) -> list[str]:
+    return failure_lines(verdicts, HISTORY, "hearsay explain it")
 
 
 def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> None:
     late = replace(anomaly("lost", 1), at=9)
     early = replace(anomaly("found", 3), at=2, headline="3 was found", diagnosis="n0 had it")
-    verdicts = {"a": Invalid((late, late)), "b": Invalid((early, replace(early, at=3)))}
-    assert screen(verdicts) == [
-        "  why",
+    proof = [
         "  These operations alone prove it:",
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
-        "All 4 violations: hearsay explain it",
     ]
-    verdicts["a"] = Invalid((late, late), more=1_996)
-    *_, others = screen(verdicts)
-    assert others == "The first 4 of 2,000 violations: hearsay explain it"
+    assert screen({"b": Invalid((early,))}) == proof
+    assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
+        *proof,
+        "more    hearsay explain it",
+    ]
 
 
-def test_a_screen_says_which_rule_was_broken_when_and_where() -> None:
-    found = replace(anomaly("commit rule"), at=1_348_023_000, nodes=("n0", "n3"))
-    (line,) = screen({"raft": Invalid((found,))})
-    assert line.startswith("  Rule broken at 1.348 s on n0, n3: a leader may commit an entry only")
-
-
-@pytest.mark.parametrize(("width", "rows_max"), [(120, 17), (80, 17), (80, 10)])
-def test_the_largest_violation_fits_on_a_screen(width: int, rows_max: int) -> None:
+def test_a_screen_has_few_lines_and_cuts_no_sentence() -> None:
+    long = "and so on, " * 200 + "to the end"
     large = replace(
         anomaly("nonlinearizable", *range(40), details=("d" * 999,) * 99),
-        explanation="e" * 9_999,
-        headline="h",
-        diagnosis="w" * 999,
-        nodes=("n0", "n1"),
+        why=long,
+        diagnosis=long,
+        hint=long,
+        rule=long,
     )
-    few = replace(large, evidence=(), details=("d" * 999,) * 3)
-    for each in (large, replace(large, evidence=()), few):
-        lines = screen({"b": Invalid((each, each))}, width, rows_max)
-        assert sum(-(-len(line) // width) for line in lines) <= rows_max
+    for each in (large, replace(large, evidence=())):
+        lines = screen({"b": Invalid((each,))})
+        assert len(lines) <= 15
+        assert sum(line.lower().endswith(f"{long}.") for line in lines) == 4
+        assert lines[-1] == "more    hearsay explain it"
 
 
-def test_a_screen_keeps_the_end_of_a_traceback() -> None:
-    logged = ("Traceback (most recent call last):", *["  File ..."] * 8, "KeyError: 'k3'")
-    verdicts = {"liveness": Invalid((anomaly("unexpected death", details=logged),))}
-    lines = screen(verdicts)
-    assert "    ... 4 lines left out ..." in lines
-    assert lines[-2:] == ["    KeyError: 'k3'", "The whole proof: hearsay explain it"]
+@pytest.mark.parametrize(
+    ("before", "error", "after"),
+    [
+        (["Traceback (most recent call last):", *["  File ..."] * 12], "KeyError: 'k3'", []),
+        (["info: serving"] * 12, "KeyError: 'k3'", ["info: closing"] * 4),
+        (["info: serving"] * 6, "panic: no entry", ["goroutine 1 [running]:", *["\tmain.go"] * 12]),
+    ],
+)
+def test_a_screen_has_the_line_that_names_the_error(
+    before: list[str], error: str, after: list[str]
+) -> None:
+    died = anomaly("unexpected death", details=(*before, error, *after))
+    lines = screen({"liveness": Invalid((died,))})
+    assert f"    {error}" in lines
+    assert any("lines left out" in line for line in lines)
 
 
 def test_faults_without_effect_are_named_and_the_others_counted() -> None:
-    planned = Opened(faults=("kill n0", "cut n1", "pause n2"))
-    assert list(fault_lines([planned], 1)) == [
-        "  fault 0 (kill n0) never began",
-        "  ... and 2 more faults had no effect",
-    ]
+    first, *_, last = fault_lines([Opened(faults=("kill n0",) * 12)])
+    assert first == "  fault 0 (kill n0) never began"
+    assert last == "  ... and 2 more faults had no effect"
 
 
 def test_a_valid_verdict_tells_what_each_checker_has_judged() -> None:
@@ -113,15 +115,15 @@ def test_of_many_anomalies_the_first_of_each_kind_is_shown_in_full() -> None:
 
 
 def test_long_lines_are_shortened_in_the_middle() -> None:
-    found = Invalid((anomaly("lost", details=("begin" + "-" * 1000 + "end",)),))
+    found = Invalid((anomaly("lost", details=("begin" + "-" * 2000 + "end",)),))
     line = list(explanation_lines({"b": found}, HISTORY))[-1]
-    assert len(line) == 240
+    assert len(line) == 1_000
     assert line.startswith("    begin--")
     assert line.endswith("--end")
 
 
 def test_no_number_is_cut_in_two() -> None:
-    found = Invalid((anomaly("lost", details=(str([1234567] * 100),)),))
+    found = Invalid((anomaly("lost", details=(str([1234567] * 200),)),))
     line = list(explanation_lines({"b": found}, HISTORY))[-1]
     assert {word.strip("[],") for word in line.split()} == {"1234567", "..."}
 
@@ -129,11 +131,16 @@ def test_no_number_is_cut_in_two() -> None:
 def test_unchecked_invariants_are_counted_below_a_valid_verdict() -> None:
     scope = InvariantScope(checked=("a",), unchecked={"b": "logs", "c": "logs"})
     judged = {"reads": valid(), "raft": replace(valid(), scope=scope)}
-    assert list(verdict_lines(judged, HISTORY)) == [
-        "  invariants checked: a",
-        "  not checked: 2 others; 'hearsay explain' says what is missing",
-    ]
+    assert list(verdict_lines(judged, HISTORY)) == ["  Invariants held: a; not checked: 2 others."]
     assert "  not checked: b, c (needs logs)" in explanation_lines(judged, HISTORY)
+
+
+def test_a_valid_verdict_names_the_best_known_invariants_in_one_line() -> None:
+    scope = InvariantScope(checked=tuple(each.kind for each in Invariant), unchecked={})
+    assert list(verdict_lines({"raft": replace(valid(), scope=scope)}, HISTORY)) == [
+        "  Invariants held: election safety, log matching, leader completeness, state-machine"
+        " safety and 20 more."
+    ]
 
 
 def test_the_reason_of_the_overall_verdict_is_not_repeated() -> None:

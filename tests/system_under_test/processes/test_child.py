@@ -17,5 +17,5 @@ async def test_a_long_stack_trace_does_not_push_out_the_fatal_line(
     (tmp_path / "program.py").write_text(program)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     child = ChildProcess("n0", "program", (), tmp_path / "log", print)
-    with pytest.raises(ProcessFailed, match=r"exit code 1\n  panic: no entry\n"):
+    with pytest.raises(ProcessFailed, match=r"exit code 1; its output says: panic: no entry"):
         await child.start()

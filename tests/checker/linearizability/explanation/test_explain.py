@@ -260,7 +260,7 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
         "one valid order of the earlier operations is: 0: write x 1: ok | "
         "2: write x 3: assumed | "
         "3: read x -> 3",
-        "possible state 3 does not fit the answer: the register held 3, the read answered 7",
+        "in the possible state 3: the register held 3, the read answered 7",
     )
 
 
@@ -271,7 +271,7 @@ def test_the_prefix_is_found_among_crashed_operations() -> None:
     found, order, *ends = verdict.anomalies[0].details
     assert found.endswith("the 933 answers before it can be explained")
     assert order.startswith("one valid order of the earlier operations ends with: ")
-    assert all(end.startswith("possible state ") for end in ends)
+    assert all(end.startswith("in the possible state ") for end in ends)
 
 
 @pytest.mark.parametrize("length", [30, 300])
@@ -485,7 +485,7 @@ def test_a_list_that_was_read_with_an_element_twice() -> None:
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert anomaly.headline == (
-        "Duplicate element on x: process 1 read a list in which 1 appears 2 times, but it was "
+        "Duplicate element on x: process 1 read a list in which 1 appears twice, but it was "
         "appended only once"
     )
     assert anomaly.evidence == (0, 2)

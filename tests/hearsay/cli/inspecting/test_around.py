@@ -42,12 +42,12 @@ def run_with(root: Path, verdict: Verdict) -> RunDirectory:
     return run
 
 
-def test_the_failure_is_where_the_wrong_answer_came(tmp_path: Path) -> None:
-    run = run_with(tmp_path, Invalid((STALE,)))
-    part = part_around(None, 10.0, run, HISTORY)
-    assert part == Part(begin=490 * MS, end=511 * MS, ops=frozenset((0, 1, 3)))
-    assert [op.index for op in HISTORY.ops if part.shows(op)] == [0, 1, 3]
-    assert part_around("failure", 10.0, run, HISTORY) == part
+def test_the_failure_reaches_from_the_first_operation_of_the_proof_to_the_last(
+    tmp_path: Path,
+) -> None:
+    part = part_around("failure", 10.0, run_with(tmp_path, Invalid((STALE,))), HISTORY)
+    assert part == Part(begin=-10 * MS, end=511 * MS, ops=frozenset((0, 1, 3)))
+    assert [op.index for op in HISTORY.ops if part.shows(op)] == [0, 1, 2, 3]
 
 
 def test_a_failure_of_nodes_has_a_time_but_no_operations(tmp_path: Path) -> None:
@@ -57,25 +57,34 @@ def test_a_failure_of_nodes_has_a_time_but_no_operations(tmp_path: Path) -> None
 
 
 def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
-    assert part_around(None, 10.0, run_with(tmp_path, valid()), HISTORY) is None
+    said = hearsay_here("log", run_with(tmp_path, valid()).path).stdout
+    assert said.count(" begins: ") == len(HISTORY.ops)
+    assert AROUND_FAILURE not in said
+
+
+def test_a_failed_run_shows_the_failing_key_and_marks_the_proof(tmp_path: Path) -> None:
+    said = hearsay_here("log", run_with(tmp_path, Invalid((STALE,))).path).stdout
+    title, *lines, note = said.splitlines()
+    assert title == "What happened on x from 0.000 s to 0.501 s (* marks the proof):"
+    assert [(line[0], line.split()[6]) for line in lines] == [("*", "0:"), ("*", "1:"), ("*", "3:")]
+    assert note == AROUND_FAILURE
 
 
 @pytest.mark.parametrize(
     ("wanted", "operations"),
     [
-        (LogSelection(), 3),
-        (LogSelection(begin_s=0), 5),
+        (LogSelection(), 5),
+        (LogSelection(around="failure"), 4),
         (LogSelection(around="4", within_ms=1), 1),
     ],
 )
-def test_the_history_of_a_failed_run_begins_with_the_failure(
+def test_options_select_the_operations_of_a_failed_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: LogSelection, operations: int
 ) -> None:
     run = run_with(tmp_path, Invalid((STALE,)))
     show_log(str(run.path), replace(wanted, sources=("operations",)), tmp_path, as_json=False)
     said = capsys.readouterr().out
     assert f"\n{operations} operation" in said
-    assert (AROUND_FAILURE in said) == (wanted == LogSelection())
 
 
 def test_options_that_select_nothing_print_no_table(

@@ -56,7 +56,7 @@ def test_a_stale_read_exits_1_and_is_explained(stale: Path) -> None:
     done = hearsay_here("check", stale, "--model", "cas-register")
     assert done.returncode == 1, done
     assert "process 1" in done.stdout
-    assert "nonlinearizable (Herlihy & Wing 1990)" in done.stdout
+    assert "These operations alone prove it" in done.stdout
 
 
 def test_a_directory_means_the_history_in_it(valid: Path, tmp_path: Path) -> None:

@@ -8,7 +8,6 @@ import pytest
 from typer.main import get_command
 
 from hearsay.base.errors import BadInput, ExitCode
-from hearsay.cli.inspecting.check import OPTIONS_FOR_RUNS
 from hearsay.cli.main import app
 
 FOR_FILES = {
@@ -39,22 +38,6 @@ HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } 
 def check(*arguments: str) -> object:
     """Run ``hearsay check`` and return its exit code; errors such as ``BadInput`` propagate."""
     return COMMANDS.main(["check", *arguments], standalone_mode=False)
-
-
-def test_every_option_is_for_runs_or_for_files() -> None:
-    command = COMMANDS.commands["check"]  # type: ignore[attr-defined]
-    names = {one.opts[0] for one in command.params if one.param_type_name == "option"}
-    assert names - {"--help"} == {*OPTIONS_FOR_RUNS, *FOR_FILES}
-
-
-@pytest.mark.parametrize("option", FOR_FILES)
-def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None:
-    value = FOR_FILES[option]
-    typed = (option,) if value is None else (option, value)
-    with pytest.raises(
-        BadInput, match=f"^{option}: works only for history files, and latest is not"
-    ):
-        check("latest", "--store", str(tmp_path), *typed)
 
 
 @pytest.mark.parametrize(

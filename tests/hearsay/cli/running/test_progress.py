@@ -17,7 +17,7 @@ SECOND = 10**9
 
 
 @pytest.mark.parametrize("is_terminal", [True, False])
-def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
+def test_waiting_is_only_a_status_line(*, is_terminal: bool) -> None:
     shown = io.StringIO()
     console = Console(file=shown, force_terminal=is_terminal, width=200, markup=False)
     time = Nanos(40 * SECOND)
@@ -26,5 +26,5 @@ def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
         progress.enter_phase(Phase.DRAINING, FOREVER)
         progress.enter_phase(Phase.SETTLING, Nanos(65 * SECOND))
         time = Nanos(50 * SECOND)
-    expected = "15 s" if is_terminal else "25 s"  # A terminal counts down.
-    assert f"waiting for the nodes to agree, for at most {expected}" in shown.getvalue()
+    assert ("waiting for the nodes to agree, for at most 15 s" in shown.getvalue()) == is_terminal
+    assert is_terminal or not shown.getvalue()

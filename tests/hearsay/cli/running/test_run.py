@@ -108,4 +108,4 @@ def test_as_json_only_the_result_goes_to_standard_output(tmp_path: Path) -> None
     said = json.loads(done.stdout)
     assert (said["seed"], said["verdict"]) == (7, "valid"), done
     assert said["operations"]["ok"] > 0
-    assert "checking ..." in done.stderr
+    assert "Valid: " in done.stderr
