@@ -123,7 +123,7 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     """Return a function that simulates a run and fails the test unless the run is valid.
 
     It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
-    given are drawn from the seed.
+    given are chosen by the seed.
     """
     from hearsay.campaign.simulator import simulator_for
     from hearsay.campaign.task import Task

@@ -83,7 +83,7 @@ def main() -> None:
             _run("chmod", "-R", "a+rX", shutil.copytree(source, stranger.folder / source.name))
         for command, code in COMMANDS:
             stranger.run(hearsay, *shlex.split(command), code=code)
-        _try_night(stranger, hearsay, wheels)
+        _try_nightly(stranger, hearsay, wheels)
         _lint_workflows(folder, stranger.folder / "clone", ROOT)
 
 
@@ -127,8 +127,8 @@ def _pythons(folder: Path) -> Iterator[Path]:
     yield Path("/usr/bin/python3")
 
 
-def _try_night(stranger: Stranger, hearsay: Path, wheels: Path) -> None:
-    """Set up a night for a server that loses all writes; run the workflow's steps in a clone."""
+def _try_nightly(stranger: Stranger, hearsay: Path, wheels: Path) -> None:
+    """Set up a CI job for a server that loses all writes; run the workflow's steps in a clone."""
     stranger.run("bash", "-ec", NEW_REPOSITORY, hearsay)
     stranger.run(hearsay.with_name("python"), "-m", "venv", "runner")
     runner = stranger.folder / "runner"
@@ -145,13 +145,15 @@ def _try_night(stranger: Stranger, hearsay: Path, wheels: Path) -> None:
     stranger.run("ln", "-s", "/bin/false", runner / "bin" / "sudo")
     stranger.run("touch", *files.values())
     workflow = stranger.folder / "clone/.github/workflows/hearsay.yml"
-    for step in yaml.safe_load(workflow.read_text())["jobs"]["night"]["steps"]:
+    for step in yaml.safe_load(workflow.read_text())["jobs"]["nightly"]["steps"]:
         if script := step.get("run"):
             variables |= dict(it.split("=", 1) for it in files["GITHUB_ENV"].read_text().split())
-            stranger.run("bash", "-ec", script, code="-s night" in script, cwd="clone", **variables)
+            stranger.run(
+                "bash", "-ec", script, code="-s nightly" in script, cwd="clone", **variables
+            )
     assert "known-failures.toml" in files["GITHUB_STEP_SUMMARY"].read_text()
-    assert "<failure" in (runner / "night/junit.xml").read_text()
-    with tarfile.open(runner / "night/runs.tar.gz") as artifact:
+    assert "<failure" in (runner / "nightly/junit.xml").read_text()
+    with tarfile.open(runner / "nightly/runs.tar.gz") as artifact:
         assert {"summary.html", "report.html"} <= {Path(it).name for it in artifact.getnames()}
     stranger.run("bash", "-ec", "! git status --porcelain | grep runs", cwd="clone")
 

@@ -82,6 +82,12 @@ OLD_COMMANDS: Final[Mapping[str, str]] = {
 }
 """Commands and their options; "" if nothing has taken their place."""
 
+OLD_FIELDS: Final[Mapping[str, str]] = {
+    "draw": "randomize",
+    "unharmed_percent": "no_effect_percent",
+}
+"""Fields of campaign files."""
+
 OLD_MEMBERS: Final[Mapping[str, str]] = {
     **{
         old: f"write {group.lower()} = {group}({new}=...)"

@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.campaign.drawing import (
+from hearsay.campaign.sampling import (
     AT_EVENTS,
     AT_ONCE,
     CLIENTS,
@@ -58,8 +58,8 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     """Return the system and the options of a live run; raise ``BadInput`` if an option is wrong."""
     options = task.options()
     system, options = prepare(options, schedule := plan_faults(options))
-    is_drawn = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
-    if is_drawn and not system.files.tolerated:
+    is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
+    if is_random and not system.files.tolerated:
         raise BadOption(
             "--faults",
             f"a campaign damages files only if {type(system).__name__} says that it"
@@ -111,15 +111,15 @@ class _Survey:
             left_out={why: tuple(names) for why, names in self._left_out.items()},
         )
 
-    def _prepare(self, drawn: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
+    def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         calm = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
-        typed = typed_options(self._fixed, {**calm, **(drawn or {})})
+        typed = typed_options(self._fixed, {**calm, **(sampled or {})})
         given = read_options(with_defaults(typed))
         return prepare_task(Task(number=0, live=True, seed=0, given=given))
 
-    def _obstacle(self, drawn: Mapping[str, str]) -> str | None:
+    def _obstacle(self, sampled: Mapping[str, str]) -> str | None:
         try:
-            self._prepare(drawn)
+            self._prepare(sampled)
         except Unpromised as error:
             return error.reason  # Workloads with the same reason are listed together.
         except BadInput as error:
@@ -180,9 +180,9 @@ class _Survey:
         if _IMPATIENT & self._options.workload_options.keys():
             timeouts = [usual]
         contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
-        promise = self._options.consistency_model or self._system.promises
-        if any(word in promise for word in _STICKY):
-            self._left_out[f"{promise} holds only at one node"].append("roaming clients")
+        guarantee = self._options.consistency_model or self._system.promises
+        if any(word in guarantee for word in _STICKY):
+            self._left_out[f"{guarantee} holds only at one node"].append("roaming clients")
             contacts = []
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts)),
@@ -202,7 +202,7 @@ class _Survey:
     def _conflicts_of_variants(
         self, values: Mapping[str, tuple[str, ...]], workloads: Iterable[str]
     ) -> Iterator[tuple[Value, Value]]:
-        """Yield the workloads that a variant rules out, by changing what the system promises."""
+        """Yield the workloads that a variant rules out, by changing the system's guarantee."""
         usual = self._system
         for name, text in _settings_in(values):
             system = self._variant(name, text)
@@ -217,7 +217,7 @@ class _Survey:
     def _kinds(
         self, values: Mapping[str, tuple[str, ...]], conflicts: list[tuple[Value, Value]]
     ) -> dict[str, tuple[str, ...]]:
-        """Return the kinds of faults to draw; add the sizes and variants that rule one out."""
+        """Return the possible kinds of faults; add the sizes and variants that rule one out."""
         sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
         largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
         usual, reasons = _tolerated(self._system, largest)
@@ -242,21 +242,21 @@ def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
 def _tolerated(
     system: System, options: RunOptions
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
-    """Return the names in journals for each kind of fault to draw, and why not for each other."""
+    """Return the journal names of each possible kind of fault, and why not for each other."""
     nodes = node_names(options)
     catalogue = catalogue_of(system)
-    suffered, kinds, reasons = catalogue.suffered(nodes), {}, {}
+    supported, kinds, reasons = catalogue.suffered(nodes), {}, {}
     for kind in catalogue.distinct():
-        if kind not in suffered:
+        if kind not in supported:
             reasons[kind] = catalogue.why_not(kind, nodes)
-        elif why := _beyond_promise(kind, system, options, catalogue):
+        elif why := _beyond_guarantee(kind, system, options, catalogue):
             reasons[kind] = why
         else:
-            kinds[kind] = names_in(suffered[kind])
+            kinds[kind] = names_in(supported[kind])
     return kinds, reasons
 
 
-def _beyond_promise(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
+def _beyond_guarantee(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name, nodes = type(system).__name__, node_names(options)
     faults = faults_of(catalogue.forms(kind, nodes))

@@ -51,9 +51,9 @@ TRIAL_MIN_S: Final = 8.0
 CONCLUDING_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
 KNOWN_KEPT: Final = 3
-"""Only this many runs with the same known failures stay in the store; a night may have hundreds."""
+"""Only this many runs with the same known failures stay in the store; there may be hundreds."""
 TRIES_MAX: Final = 3
-"""A campaign gives up if its first results are this many drawn runs that could not be made."""
+"""A campaign gives up if its first results are this many random runs that could not be made."""
 
 
 class CannotRun(Exception):
@@ -95,7 +95,7 @@ def open_campaign(
     Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
 
     Raises:
-        BadInput: The file of known failures, or an option of runs that are drawn, is wrong.
+        BadInput: The file of known failures, or an option of random runs, is wrong.
         EnvironmentFailure: The store cannot be written.
     """
     folder = store / CAMPAIGNS / spec.name
@@ -143,7 +143,7 @@ class Conductor:
         last = max((ran.at for ran in self.findings.ran.values()), default=0.0)
         self._before = max(last, self.findings.seconds / workers.count)
         self._overheads: list[float] = []
-        """The seconds that each drawn run took beyond what was expected."""
+        """The seconds that each random run took beyond what was expected."""
         self._ending = Ending.COMPLETE
         self._failed = sum(ran.has_failed for ran in self.findings.ran.values())
         self._urgent_signatures: set[str] = set()
@@ -159,9 +159,9 @@ class Conductor:
 
     @property
     def is_stuck(self) -> bool:
-        """Return whether all results so far are of drawn runs that could not be made."""
+        """Return whether all results so far are of random runs that could not be made."""
         return all(
-            ran.verdict == "environment" and self.tasks[ran.task].is_drawn
+            ran.verdict == "environment" and self.tasks[ran.task].is_random
             for ran in self.findings.ran.values()
         )
 
@@ -169,7 +169,7 @@ class Conductor:
         """Run the canary, make the runs and examine the failures, as far as time allows.
 
         Raises:
-            CannotRun: The first drawn runs all failed to run.
+            CannotRun: The first random runs all failed to run.
             EnvironmentFailure: Records cannot be written, or no workers are left.
         """
         try:
@@ -214,7 +214,7 @@ class Conductor:
 
     def _time(self, record: Record) -> None:
         """Update the duration of the slowest run, which is the estimate for the next one."""
-        if isinstance(record, Ran) and self.tasks[record.task].is_drawn:
+        if isinstance(record, Ran) and self.tasks[record.task].is_random:
             self._overheads.append(record.seconds - self.tasks[record.task].expected_seconds)
         elif isinstance(record, Ran):
             is_live = self.tasks[record.task].live
@@ -239,7 +239,7 @@ class Conductor:
             is_required = task.number in required
             if is_required or self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
-            elif not task.is_drawn:  # More are drawn than can be made.
+            elif not task.is_random:  # More are generated than can be made.
                 self._ending = Ending.BUDGET_SPENT
 
     def _urgent(self) -> Item | None:
@@ -306,7 +306,7 @@ class Conductor:
             case Shrink(task=task):
                 least = 5.0 if has_simulator(task) else TRIAL_MIN_S
                 return min(self.spec.budget.shrink_seconds, least)
-            case Run(task=task) | RunAgain(task=task) if task.is_drawn:
+            case Run(task=task) | RunAgain(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads or [0.0])
             case Run(task=task) | RunAgain(task=task):
                 return max(task.expected_seconds, self._slowest[task.live])

@@ -98,7 +98,7 @@ def _covered(summary: Summary) -> Iterator[str]:
         for title, values in (("Tried", one.reached), ("Not reached", one.not_reached)):
             lists = (f"{_plain(name)} {_code(', '.join(some))}" for name, some in values.items())
             yield from [f"- {title}: {'; '.join(lists)}"] if values else ()
-    listed = [cell for cell in summary.table if cell.has_runs and not cell.is_drawn]
+    listed = [cell for cell in summary.table if cell.has_runs and not cell.is_random]
     for world in dict.fromkeys(cell.world for cell in listed):
         cells = [cell for cell in listed if cell.world == world]
         workloads = dict.fromkeys(cell.workload for cell in cells)
@@ -157,7 +157,7 @@ def junit(summary: Summary, tasks: Sequence[Task], findings: Findings) -> bytes:
     """Return the results of a campaign as the contents of a JUnit file.
 
     Runs without a verdict are errors, so that nobody mistakes them for passed tests. Known
-    failures, runs in which no fault took effect, and drawn runs that were too disturbed count as
+    failures, runs in which no fault took effect, and tolerated inconclusive runs count as
     skipped.
     """
     done = [findings.ran[task.number] for task in tasks if task.number in findings.ran]

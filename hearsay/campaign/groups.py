@@ -123,7 +123,7 @@ def write_tests(
     written = {}
     for group in (group for group in groups if group.proven):
         words = re.findall("[a-z0-9]+", group.signature.lower().partition(": ")[2])
-        # The start time keeps the tests of different nights apart.
+        # The start time keeps the tests of different campaigns apart.
         unique = f"{directory.path.name.replace('-', '_').lower()}_{group.first.task}"
         stem = f"test_{'_'.join(words)[:60]}_{unique}"
         with suppress(BadInput, OSError):  # The run may have been pruned since.

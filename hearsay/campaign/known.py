@@ -59,10 +59,10 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     def applies_to(self, options: RunOptions, faults: Collection[str]) -> bool:
         """Return whether a run meets all conditions; ``faults`` were injected, by its journal."""
-        suffered = {name for fault in faults for name in _names_of(fault, options.faults)}
+        injected = {name for fault in faults for name in _names_of(fault, options.faults)}
         return (
             self.workload in (None, options.workload, options.workload_alias)
-            and suffered.issuperset(self.faults)
+            and injected.issuperset(self.faults)
             and self.is_about(options.system)
             and self.nodes in (None, options.nodes)
             and _spelled(self.set) <= _spelled(options.settings)

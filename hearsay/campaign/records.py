@@ -26,8 +26,8 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
 from hearsay.base.files import read_json, replace_file, writing
 from hearsay.base.mistakes import Raised, in_time
-from hearsay.campaign.drawing import Choices
 from hearsay.campaign.known import KnownFailure
+from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.driver.system_file import load_system
@@ -117,15 +117,15 @@ def _git(folder: Path | None, *arguments: str) -> str:
 
 SCHEMA_VERSION: Final = 1
 
-UNHARMED: Final = "unharmed"
+NO_EFFECT: Final = "no-effect"
 """The verdict of a run that passed every check, but in which no fault took effect.
 
 Such a run proves nothing, but chance makes a few in every large campaign. So they are counted
 apart, and only too many of them make the campaign inconclusive.
 """
 
-DISTURBED: Final = "disturbed"
-"""The verdict of an inconclusive run with faults, whose options the campaign has drawn.
+TOLERATED: Final = "inconclusive (tolerated)"
+"""The verdict of an inconclusive run with faults, whose options the campaign has chosen.
 
 Nobody asked for that very run, and a harsh mix of faults leaves little to judge even in a healthy
 system.  So these are reported and kept, but counted apart, too.
@@ -139,7 +139,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     """The result of a task.
 
     Attributes:
-        verdict: "valid", "invalid", "inconclusive", ``KNOWN``, ``UNHARMED``, ``DISTURBED``, or
+        verdict: "valid", "invalid", "inconclusive", ``KNOWN``, ``NO_EFFECT``, ``TOLERATED``, or
             "environment" if it could not be run.
         sentence: The verdict as a sentence.
         cause: Why the run could not be made or judged, if so: an error, or "time limit".
@@ -176,7 +176,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def has_failed(self) -> bool:
-        return self.verdict not in {"valid", KNOWN, UNHARMED}
+        return self.verdict not in {"valid", KNOWN, NO_EFFECT}
 
     @property
     def is_judged(self) -> bool:
@@ -254,7 +254,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     """The contents of ``campaign.json``.
 
     ``text`` is the campaign file's content, and ``spec`` its parsed form. ``first_fresh`` is a
-    random seed, drawn once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
+    random seed, chosen once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
     from it. ``spec``, ``first_fresh`` and ``choices`` determine all runs of the campaign.  Without
     a campaign file, ``file`` is empty and ``text`` holds the options.  ``commit`` is Hearsay's own.
     """

@@ -17,9 +17,9 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.seeds import derive
 from hearsay.campaign.choices import choices_for, prepare_task
-from hearsay.campaign.drawing import Choices, draw, typed_options
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure, read_known
+from hearsay.campaign.sampling import Choices, sample, typed_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
 from hearsay.driver.system_file import load_system, with_defaults
@@ -35,7 +35,7 @@ from hearsay.system_under_test.system import fault_methods
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
-DRAWN_MAX: Final = 10_000
+RANDOM_RUNS_MAX: Final = 10_000
 """Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
@@ -78,13 +78,13 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
 
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
-        draw: Draw the options that a live run leaves open; simulated runs always do.
+        randomize: Vary the options that a live run leaves open; simulated runs always do.
         explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
         seeds: "7", "1..4", or {fresh = N} for N new seeds in each campaign.
     """
 
     world: Literal["live", "simulated"]
-    draw: bool = False
+    randomize: bool = False
     explore: str = RANDOM
     seeds: str | Fresh
 
@@ -97,7 +97,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         known: The file that lists known failures.
         canary: The self-test's bug, or "none"; by default only the built-in cluster has one.
         keep: The runs that stay in the store.
-        unharmed_percent: The campaign is inconclusive if a larger share of runs is unharmed.
+        no_effect_percent: The campaign is inconclusive if no fault took effect in more runs.
     """
 
     matrix: tuple[Matrix, ...]
@@ -105,7 +105,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     known: str = ""
     canary: str = ""
     keep: Literal["failures", "all"] = "failures"
-    unharmed_percent: float = 5.0
+    no_effect_percent: float = 5.0
     budget: CampaignBudget = CampaignBudget()
 
 
@@ -147,7 +147,7 @@ def check_matrix(matrix: Matrix) -> set[str]:
     """Return the systems that ``matrix`` tests; raise ``BadInput`` if an option is wrong."""
     if matrix.world == "live" and matrix.explore != RANDOM:
         raise BadOption("--explore", "only simulated runs have this setting")
-    if _draws(matrix):
+    if _is_random(matrix):
         return {choices.fixed.get("system", BUILT_IN) for choices in _choices(matrix)}
     tasks = list(_listed(matrix, range(1)))
     for task in tasks:
@@ -156,16 +156,16 @@ def check_matrix(matrix: Matrix) -> set[str]:
 
 
 def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
-    """Return the campaign that draws live runs for ``seconds``, and a text that identifies it.
+    """Return a campaign of random live runs for ``seconds``, and a text that identifies it.
 
     ``typed`` has the options of ``hearsay run`` that all its runs have, and the first seed.
     """
     chosen = dict(typed)
     text, system = json.dumps(chosen, sort_keys=True), chosen.get("system", BUILT_IN)
-    count, seed = min(DRAWN_MAX, max(10, round(seconds))), chosen.pop("seed", None)
+    count, seed = min(RANDOM_RUNS_MAX, max(10, round(seconds))), chosen.pop("seed", None)
     seeds = Fresh(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
     spec = Spec(
-        matrix=(Matrix(world="live", draw=True, seeds=seeds, **chosen),),
+        matrix=(Matrix(world="live", randomize=True, seeds=seeds, **chosen),),
         name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
         canary=CANARY if system == BUILT_IN else NO_CANARY,
         # Shrinking repeats a run anyway.  A check that needs long is not worth the runs it costs.
@@ -175,7 +175,7 @@ def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
 
 
 def choices_of(spec: Spec) -> tuple[Choices, ...]:
-    """Return what may vary in each combination of each matrix that draws its live runs.
+    """Return what may vary in each combination of each matrix of random live runs.
 
     Raises:
         BadInput: An option is wrong; the message names it.
@@ -222,7 +222,9 @@ def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> t
     for number, matrix in enumerate(spec.matrix):
         seconds = 0.0
         seeds = _seeds(matrix.seeds, first_fresh)
-        for task in _drawn(number, seeds, choices) if _draws(matrix) else _listed(matrix, seeds):
+        for task in (
+            _random(number, seeds, choices) if _is_random(matrix) else _listed(matrix, seeds)
+        ):
             places.append((seconds + task.expected_seconds / 2, number, task))
             seconds += task.expected_seconds
     places.sort(key=lambda place: place[:2])
@@ -261,12 +263,12 @@ def _typed(matrix: Matrix) -> Iterator[dict[str, Any]]:
     return (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
 
 
-def _draws(matrix: Matrix) -> bool:
-    return matrix.draw and matrix.world == "live"
+def _is_random(matrix: Matrix) -> bool:
+    return matrix.randomize and matrix.world == "live"
 
 
 def _choices(matrix: Matrix) -> list[Choices]:
-    return [choices_for(fixed) for fixed in _typed(matrix)] if _draws(matrix) else []
+    return [choices_for(fixed) for fixed in _typed(matrix)] if _is_random(matrix) else []
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
@@ -283,16 +285,16 @@ def _listed(matrix: Matrix, seeds: range) -> Iterator[Task]:
         yield Task(number=0, live=is_live, seed=seed, given=dict(given), explore=matrix.explore)
 
 
-def _drawn(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
+def _random(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
     orders = {
-        index: draw(one, derive(seeds[0], "campaign", str(index)))
+        index: sample(one, derive(seeds[0], "campaign", str(index)))
         for index, one in enumerate(choices)
         if one.matrix == matrix
     }
     for seed, index in product(seeds, orders):
-        drawn = next(orders[index])
-        given = read_options(with_defaults(typed_options(choices[index].fixed, drawn)))
-        yield Task(number=0, live=True, seed=seed, given=given, choices=index, drawn=drawn)
+        sampled = next(orders[index])
+        given = read_options(with_defaults(typed_options(choices[index].fixed, sampled)))
+        yield Task(number=0, live=True, seed=seed, given=given, choices=index, sampled=sampled)
 
 
 def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
@@ -309,8 +311,8 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         yield ("canary",), not_a_bug(spec.canary, bugs)
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
         yield ("known",), f"there is no file {spec.known}; an empty one will do"
-    if not 0 <= spec.unharmed_percent < 100:
-        yield ("unharmed_percent",), f"{spec.unharmed_percent:g} must be at least 0 and below 100"
+    if not 0 <= spec.no_effect_percent < 100:
+        yield ("no_effect_percent",), f"{spec.no_effect_percent:g} must be at least 0 and below 100"
     if not spec.matrix:
         yield ("matrix",), "is missing, so there is nothing to run"
     for name in CampaignBudget.__struct_fields__:

@@ -13,18 +13,18 @@ from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput, ExitCode, worst
 from hearsay.base.files import read_json
-from hearsay.campaign.drawing import FAULTS, NO_FAULTS, Choices, pairs_in
 from hearsay.campaign.groups import Group
 from hearsay.campaign.known import entries_for
 from hearsay.campaign.records import (
     CODES,
-    DISTURBED,
     KNOWN,
-    UNHARMED,
+    NO_EFFECT,
+    TOLERATED,
     CampaignRecord,
     Findings,
     Ran,
 )
+from hearsay.campaign.sampling import FAULTS, NO_FAULTS, Choices, pairs_in
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.task import Task, required_of
 from hearsay.runs.options import RunOptions
@@ -37,7 +37,7 @@ MEMBERS_MAX: Final = 20
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
-VERDICTS: Final = (*CODES, KNOWN, UNHARMED, DISTURBED)
+VERDICTS: Final = (*CODES, KNOWN, NO_EFFECT, TOLERATED)
 NOT_RUN: Final = "not run"
 
 
@@ -117,8 +117,8 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
 class Cell(Struct, frozen=True, kw_only=True):
     """One row of the summary table: the verdict counts of all runs that share these options.
 
-    The value "drawn" means that each run drew the option from its seed.  ``is_drawn`` is true for
-    live runs whose options the campaign has drawn.
+    The value "random" means that each run's seed chose the option.  ``is_random`` is true for
+    live runs whose options the campaign has chosen.
     """
 
     world: str
@@ -127,7 +127,7 @@ class Cell(Struct, frozen=True, kw_only=True):
     nodes: str
     bug: str
     counts: dict[str, int]
-    is_drawn: bool = False
+    is_random: bool = False
 
     @property
     def has_runs(self) -> bool:
@@ -142,10 +142,10 @@ class Summary(Struct, frozen=True, kw_only=True):
         versions: The version of each system that tells it.
         hearsay: Hearsay's own version.
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
-        tasks: The number of planned runs; of drawn ones, only those that were made.
+        tasks: The number of planned runs; of random ones, only those that were made.
         counts: The number of runs for each verdict.
-        seed: The seed from which runs were drawn, if any were.
-        unharmed_percent: The share of unharmed runs that the campaign file allows.
+        seed: The seed from which runs were generated, if any were.
+        no_effect_percent: The share of ``NO_EFFECT`` runs that the campaign file allows.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -162,7 +162,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     exit_code: int
     tasks: int
     counts: dict[str, int]
-    unharmed_percent: float = 0.0
+    no_effect_percent: float = 0.0
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[Cell, ...]
@@ -186,9 +186,9 @@ class Summary(Struct, frozen=True, kw_only=True):
         return _missed(self.table)
 
     @property
-    def too_unharmed(self) -> tuple[str, ...]:
+    def too_many_no_effect(self) -> tuple[str, ...]:
         """Return "live" and/or "simulated" if no fault took effect in too many such runs."""
-        return _too_unharmed(self.table, self.unharmed_percent)
+        return _too_many_no_effect(self.table, self.no_effect_percent)
 
     @property
     def is_faultless(self) -> bool:
@@ -196,9 +196,9 @@ class Summary(Struct, frozen=True, kw_only=True):
         return _is_faultless(self.table)
 
     @property
-    def too_disturbed(self) -> bool:
-        """Return whether most of the drawn runs could not be judged."""
-        return _too_disturbed(self.table)
+    def too_many_tolerated(self) -> bool:
+        """Return whether most of the random runs could not be judged."""
+        return _too_many_tolerated(self.table)
 
 
 def summarize(
@@ -219,7 +219,7 @@ def summarize(
     """
     canary = findings.canary
     table = _table(planned(tasks, findings), findings)
-    drawing = [record.spec.matrix[choices.matrix] for choices in record.choices]
+    randomized = [record.spec.matrix[choices.matrix] for choices in record.choices]
     code = _code(record, findings, ending, table)
     counts = _counts(findings.ran.values())
     return Summary(
@@ -236,7 +236,7 @@ def summarize(
         exit_code=code,
         tasks=len(planned(tasks, findings)),
         counts=counts,
-        unharmed_percent=record.spec.unharmed_percent,
+        no_effect_percent=record.spec.no_effect_percent,
         canary=None
         if canary is None
         else CanarySummary(
@@ -247,7 +247,7 @@ def summarize(
         ),
         groups=tuple(_group(group, tasks, tests or {}) for group in groups),
         table=table,
-        seed=first_seed(drawing[0], record.first_fresh) if drawing else None,
+        seed=first_seed(randomized[0], record.first_fresh) if randomized else None,
         coverage=tuple(coverage_of(record.choices, tasks, findings)),
         known_file=record.spec.known,
         known=tuple(_known(record, findings)),
@@ -255,12 +255,12 @@ def summarize(
 
 
 def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
-    """Return the tasks that were meant to be made: more are drawn than fit, but some must be."""
+    """Return the tasks that were made, or that should have been."""
     required = required_of(tasks)
     return [
         task
         for task in tasks
-        if not task.is_drawn or task.number in findings.ran or task.number in required
+        if not task.is_random or task.number in findings.ran or task.number in required
     ]
 
 
@@ -271,12 +271,15 @@ def _code(
 
     A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
     valid if it made none of its planned live runs, or none of its planned simulated runs, or judged
-    none of its live runs with faults. Unharmed and disturbed runs count only if there are too many.
+    none of its live runs with faults. ``NO_EFFECT`` and ``TOLERATED`` runs count only if
+    there are too many.
     """
     codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict in CODES]
     codes += [ExitCode.VALID for ran in findings.ran.values() if ran.verdict == KNOWN]
-    too_unharmed = _too_unharmed(table, record.spec.unharmed_percent)
-    is_thin = _missed(table) or too_unharmed or _too_disturbed(table) or _is_faultless(table)
+    too_many_no_effect = _too_many_no_effect(table, record.spec.no_effect_percent)
+    is_thin = (
+        _missed(table) or too_many_no_effect or _too_many_tolerated(table) or _is_faultless(table)
+    )
     if ending is Ending.INTERRUPTED or is_thin:
         codes.append(ExitCode.INCONCLUSIVE)
     if record.spec.canary != NO_CANARY:
@@ -379,7 +382,7 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
     for task in tasks:
         ran = findings.ran.get(task.number)
         counts = cells.setdefault(
-            (_place(task), task.is_drawn), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
+            (_place(task), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
         )
         counts[NOT_RUN if ran is None else ran.verdict] += 1
     return tuple(
@@ -390,9 +393,9 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
             nodes=nodes,
             bug=bug,
             counts=counts,
-            is_drawn=is_drawn,
+            is_random=is_random,
         )
-        for ((world, workload, faults, nodes, bug), is_drawn), counts in sorted(cells.items())
+        for ((world, workload, faults, nodes, bug), is_random), counts in sorted(cells.items())
     )
 
 
@@ -401,13 +404,13 @@ def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
     return tuple(world for world, made in _by_world(table).items() if not made.total())
 
 
-def _too_unharmed(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
-    """Return the kinds of run of which more than ``percent`` were unharmed.
+def _too_many_no_effect(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
+    """Return the kinds of run of which more than ``percent`` had no fault that took effect.
 
     Each kind counts by itself; otherwise the many simulated runs would hide the few live ones.
     """
-    worlds = _by_world(cell for cell in table if not cell.is_drawn).items()
-    return tuple(world for world, made in worlds if 100 * made[UNHARMED] > percent * made.total())
+    worlds = _by_world(cell for cell in table if not cell.is_random).items()
+    return tuple(world for world, made in worlds if 100 * made[NO_EFFECT] > percent * made.total())
 
 
 def _is_faultless(table: Iterable[Cell]) -> bool:
@@ -415,9 +418,9 @@ def _is_faultless(table: Iterable[Cell]) -> bool:
     return made is not None and not (made["valid"] or made["invalid"] or made[KNOWN])
 
 
-def _too_disturbed(table: Iterable[Cell]) -> bool:
-    made = _by_world(cell for cell in table if cell.is_drawn).get("live", Counter())
-    return 2 * (made[UNHARMED] + made[DISTURBED]) > made.total()
+def _too_many_tolerated(table: Iterable[Cell]) -> bool:
+    made = _by_world(cell for cell in table if cell.is_random).get("live", Counter())
+    return 2 * (made[NO_EFFECT] + made[TOLERATED]) > made.total()
 
 
 def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:
@@ -434,26 +437,26 @@ def _place(task: Task) -> tuple[str, ...]:
     chosen = task.given
     if task.live:
         chosen = structs.asdict(RunOptions(seed=task.seed, **task.given))
-    workload, nodes = (str(chosen.get(name) or "drawn") for name in ("workload", "nodes"))
+    workload, nodes = (str(chosen.get(name) or "random") for name in ("workload", "nodes"))
     workload = chosen.get("workload_alias") or workload
     faults = chosen.get("faults")
-    kinds = "drawn" if faults is None else ", ".join(faults) or "none"
+    kinds = "random" if faults is None else ", ".join(faults) or "none"
     return (world, workload, kinds, nodes, chosen.get("bug") or "")
 
 
 # --------------------------------------------------------------------------------------
-# Say what the drawn runs of a campaign have covered, and what they have not. No I/O.
+# Say what the random runs of a campaign have covered, and what they have not. No I/O.
 
 
 class Coverage(Struct, frozen=True, kw_only=True):
-    """The values that the runs drawn for one system have tried, by option.
+    """The values that the random runs of one system have tried, by option.
 
     Attributes:
         fixed: The options that the user has set, in words.
         reached: The values of runs that were judged valid or invalid; of faults, only those that
             took effect.
-        not_reached: The other values that could have been drawn.
-        left_out: What is never drawn, by the reason for that.
+        not_reached: The other values that could have been chosen.
+        left_out: What is never tried, by the reason for that.
     """
 
     fixed: str
@@ -490,8 +493,8 @@ def coverage_of(
 
 
 def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:
-    yield from ((name, text) for name, text in task.drawn.items() if name != FAULTS)
-    for kind in task.drawn[FAULTS].split(",") if FAULTS in task.drawn else ():
+    yield from ((name, text) for name, text in task.sampled.items() if name != FAULTS)
+    for kind in task.sampled[FAULTS].split(",") if FAULTS in task.sampled else ():
         if kind == NO_FAULTS or not frozenset(ran.effective).isdisjoint(choices.kinds[kind]):
             yield FAULTS, kind
 

@@ -19,7 +19,7 @@ final reads and the checks."""
 SIMULATED_S: Final = 2.0
 
 RANDOM: Final = "random"
-"""The explorer that leaves a simulated run as its seed drew it."""
+"""The explorer that leaves a simulated run as its seed chose it."""
 
 
 class Task(Struct, frozen=True, kw_only=True):
@@ -28,8 +28,8 @@ class Task(Struct, frozen=True, kw_only=True):
     Attributes:
         number: Its place in the campaign, which identifies its result.
         given: The options that are set (``hearsay.runs.options.GivenOptions``).
-        choices: If its options were drawn: the index of the campaign's ``Choices`` that gave them.
-        drawn: The values that were drawn.
+        choices: If its options were chosen: the index of the campaign's ``Choices`` that gave them.
+        sampled: The values that were chosen.
         explore: The explorer of a simulated run.
     """
 
@@ -38,11 +38,11 @@ class Task(Struct, frozen=True, kw_only=True):
     seed: int
     given: dict[str, Any]
     choices: int | None = None
-    drawn: dict[str, str] = {}
+    sampled: dict[str, str] = {}
     explore: str = RANDOM
 
     @property
-    def is_drawn(self) -> bool:
+    def is_random(self) -> bool:
         return self.choices is not None
 
     @property
@@ -78,9 +78,9 @@ class Task(Struct, frozen=True, kw_only=True):
 
 
 def required_of(tasks: Sequence[Task]) -> set[int]:
-    """Return the numbers of the drawn runs that are made however short the time is.
+    """Return the numbers of the random runs that are made however short the time is.
 
     For each of a campaign's ``Choices``, that is the first run with faults, or else the first run.
     """
     order = sorted(tasks, key=lambda task: not task.given.get("faults"))
-    return set({task.choices: task.number for task in reversed(order) if task.is_drawn}.values())
+    return set({task.choices: task.number for task in reversed(order) if task.is_random}.values())

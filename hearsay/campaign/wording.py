@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import assert_never
 
-from hearsay.campaign.records import DISTURBED, KNOWN, UNHARMED
+from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import Ending, FailureGroup, KnownSummary, Summary
 from hearsay.histories.quantities import format_count
 
@@ -40,12 +40,16 @@ def sentence(summary: Summary) -> str:
         said += f", but no {summary.missed[0]} run was made"
     elif summary.canary is not None and not summary.canary.caught:
         said += ", but the self-test failed"
-    elif summary.is_faultless and not summary.too_unharmed:
+    elif summary.is_faultless and not summary.too_many_no_effect:
         said += ", but no live run with faults was judged"
-    if summary.coverage and (few := summary.counts[UNHARMED] + summary.counts[DISTURBED]):
-        many = ", which is too many" if summary.too_disturbed or summary.too_unharmed else ""
+    if summary.coverage and (few := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]):
+        many = (
+            ", which is too many"
+            if summary.too_many_tolerated or summary.too_many_no_effect
+            else ""
+        )
         return f"{said}; {few:,} of them proved nothing{many}."
-    return f"{said}{_unharmed(summary)}."
+    return f"{said}{_without_effect(summary)}."
 
 
 def counts(summary: Summary) -> str:
@@ -107,8 +111,8 @@ def ending(summary: Summary) -> str:
     left = f"{summary.tasks - summary.done:,}"
     match summary.ending:
         case Ending.COMPLETE:
-            drawn = f"Runs were drawn from seed {summary.seed}."
-            return "All runs were made." if summary.seed is None else drawn
+            seeded = f"Runs were generated from seed {summary.seed}."
+            return "All runs were made." if summary.seed is None else seeded
         case Ending.BUDGET_SPENT:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were examined."
@@ -122,13 +126,13 @@ def ending(summary: Summary) -> str:
             assert_never(summary.ending)
 
 
-def _unharmed(summary: Summary) -> str:
+def _without_effect(summary: Summary) -> str:
     """Return the end of a sentence that says in how many runs no fault took effect, if in any."""
-    if not (count := summary.counts.get(UNHARMED)):
+    if not (count := summary.counts.get(NO_EFFECT)):
         return ""
-    share = f"{summary.unharmed_percent:g}%"
-    if summary.too_unharmed:
-        judged = f"more than the {share} of {summary.too_unharmed[0]} runs that are allowed"
+    share = f"{summary.no_effect_percent:g}%"
+    if summary.too_many_no_effect:
+        judged = f"more than the {share} of {summary.too_many_no_effect[0]} runs that are allowed"
     else:
         judged = f"within the {share} that are allowed"
     return f"; no fault took effect in {format_count(count, 'run')}, which is {judged}"

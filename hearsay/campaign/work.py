@@ -22,9 +22,9 @@ from hearsay.base.wall_clock import RunClock, monotonic_seconds
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
 from hearsay.campaign.known import KnownFailure, without
 from hearsay.campaign.records import (
-    DISTURBED,
     KNOWN,
-    UNHARMED,
+    NO_EFFECT,
+    TOLERATED,
     Canary,
     Ran,
     RanAgain,
@@ -156,8 +156,8 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
 
 def _word(done: JudgedRun) -> str:
     """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
-    if done.is_unharmed:
-        return UNHARMED
+    if done.no_fault_took_effect:
+        return NO_EFFECT
     return "environment" if done.exit_code is ExitCode.ENVIRONMENT else done.word
 
 
@@ -180,9 +180,9 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     )
     if ran.verdict == "invalid":
         ran = with_findings(ran, done, place.known)
-    if ran.verdict == "inconclusive" and task.is_drawn and ran.faults:
-        ran = structs.replace(ran, verdict=DISTURBED)
-    if ran.verdict == UNHARMED and done.directory and place.keep != "all":
+    if ran.verdict == "inconclusive" and task.is_random and ran.faults:
+        ran = structs.replace(ran, verdict=TOLERATED)
+    if ran.verdict == NO_EFFECT and done.directory and place.keep != "all":
         _store(place).forget(done.directory)
         ran = structs.replace(ran, run="")
     return ran

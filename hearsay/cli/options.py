@@ -237,20 +237,20 @@ STORE = Path("runs")
 Command: TypeAlias = Callable[..., None]
 
 
-def takes_run_options(*, live: bool, drawn: bool = False) -> Callable[[Command], Command]:
+def takes_run_options(*, live: bool, randomized: bool = False) -> Callable[[Command], Command]:
     """Return a decorator that adds the run options to a command, as a dict in its first argument.
 
     Args:
         live: True if the command makes live runs. Only then do options have defaults: a simulated
-            run draws missing options from its seed. If false, ``--seed`` and the live-only options
+            run's seed chooses missing options. If false, ``--seed`` and the live-only options
             are left out.
-        drawn: True if the command draws missing options for live runs, too.
+        randomized: True if the command chooses missing options for live runs, too.
     """
 
     def wrap(command: Command) -> Command:
         own = list(inspect.signature(command, eval_str=True).parameters.values())[1:]
         shared = [
-            _parameter(option, has_default=live and not drawn)
+            _parameter(option, has_default=live and not randomized)
             for option in OPTIONS.values()
             if live or not (option.only_live or option.name == "seed")
         ]

@@ -64,7 +64,7 @@ class JudgedRun(Judgement):
         return tuple(sorted(kinds))
 
     @property
-    def is_unharmed(self) -> bool:
+    def no_fault_took_effect(self) -> bool:
         """True if the run is inconclusive for one reason only: no fault took effect."""
         match {name: one for name, one in self.verdicts.items() if not isinstance(one, Valid)}:
             case {"faults": Inconclusive(cause=Cause.NOTHING_TO_CHECK), **others}:

@@ -10,6 +10,7 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
+from hearsay.base.old_names import OLD_FIELDS
 from hearsay.histories.errors import Field, misfit_of
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.runs.resolve import new_name_of
@@ -47,7 +48,8 @@ class TomlFile:
             raise BadInput(f"{self.path}:{error.line}: not TOML: {error.problem}") from error
         except msgspec.ValidationError as error:
             field, problem = misfit_of(error, kind)
-            new = new_name_of(str(field[-1])) if field else ""
+            name = str(field[-1]) if field else ""
+            new = OLD_FIELDS.get(name) or new_name_of(name)
             raise self.wrong(field, f"is now {new!r}" if new else problem) from error
 
     def wrong(self, field: Field, problem: str) -> BadInput:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.campaign import wording
-from hearsay.campaign.records import DISTURBED, KNOWN, UNHARMED
+from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import NOT_RUN, VERDICTS, Summary
 from hearsay.web.rendering import render
 
@@ -18,8 +18,8 @@ _TONES: Final = {
     "inconclusive": "doubtful",
     "environment": "broken",
     KNOWN: "doubtful",
-    UNHARMED: "muted",
-    DISTURBED: "muted",
+    NO_EFFECT: "muted",
+    TOLERATED: "muted",
     NOT_RUN: "muted",
 }
 _WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment": "could not run"}

@@ -31,7 +31,7 @@ def init(
     With --ci, FILE may exist already, and may be FILE.py:NAME or the name of a bundled system. No
     file is overwritten. See 'hearsay docs ci'.
     """
-    from hearsay.cli.init_ci.files import write_night
+    from hearsay.cli.init_ci.files import write_nightly
     from hearsay.cli.inspecting.systems import STARTER, write_start
 
-    raise typer.Exit(write_night(file) if ci else write_start(Path(file or STARTER)))
+    raise typer.Exit(write_nightly(file) if ci else write_start(Path(file or STARTER)))

@@ -1,4 +1,4 @@
-"""Write the files of a night: campaign, known failures, nox session and GitHub workflow."""
+"""Write the files of a nightly job: campaign, known failures, nox session and GitHub workflow."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ from hearsay.runs.system_table import SYSTEMS
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 
 
-def write_night(given: str | None) -> ExitCode:
-    """Write the missing files of a night for the system ``given``, and say what to do next.
+def write_nightly(given: str | None) -> ExitCode:
+    """Write the missing files of a nightly job for the system ``given``, and say what to do next.
 
     Raises:
         BadInput: There is no such system, or a file cannot be written.
@@ -54,7 +54,7 @@ def write_night(given: str | None) -> ExitCode:
 
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{inside}/{tested.system.replace('.py', '')}").strip("_")
     system = json.dumps(tested.system, ensure_ascii=False)
-    campaign = _place(folder / "night.toml", f"night-{label}.toml", mark=system)
+    campaign = _place(folder / "nightly.toml", f"nightly-{label}.toml", mark=system)
     _write(campaign, _render("campaign", system=system))
     _write(folder / "known-failures.toml", _render("known"))
     named = json.dumps(campaign.name)
@@ -64,7 +64,7 @@ def write_night(given: str | None) -> ExitCode:
 
     if not shutil.which("nox") and not find_spec("nox"):
         steps.append("Install nox: pip install nox")
-    steps.append(f"Try a night of one minute:\n     {_nox(noxfile, Path.cwd())} -- --budget 1m")
+    steps.append(f"Try it for one minute:\n     {_nox(noxfile, Path.cwd())} -- --budget 1m")
     steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
     lines = (f"{number}. {step}" for number, step in enumerate(steps, start=1))
     print_text("\n".join(("", *remark, "Next:", *lines)))
@@ -121,9 +121,9 @@ def _mentions(path: Path, text: str) -> bool:
 
 
 def _nox(noxfile: Path, start: Path) -> str:
-    """Return the command that runs the night from the directory ``start``."""
+    """Return the command that runs the campaign from the directory ``start``."""
     path = os.path.relpath(noxfile, start)
-    return "nox -s night" if path == "noxfile.py" else f"nox -f {shlex.quote(path)} -s night"
+    return "nox -s nightly" if path == "noxfile.py" else f"nox -f {shlex.quote(path)} -s nightly"
 
 
 def _render(template: str, /, **values: str) -> bytes:
@@ -151,7 +151,7 @@ def _shown(path: Path) -> str:
 
 
 # --------------------------------------------------------------------------------------
-# Find the system that a night is to test, without running the user's code.
+# Find the system that the job is to test, without running the user's code.
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,8 +34,8 @@ from hearsay.campaign.groups import write_tests
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.records import (
     CODES,
-    DISTURBED,
     KNOWN,
+    TOLERATED,
     CampaignDirectory,
     CampaignRecord,
     Canary,
@@ -252,7 +252,7 @@ class _Screen:
         self._task: TaskID | None = None
         self._tasks: Sequence[Task] = ()
         self._limit: float | None = None
-        """The seconds of a campaign that draws runs until its time is up."""
+        """The seconds of a campaign that makes runs until its time is up."""
         self._conductor: Conductor | None = None
         self._counts: Counter[str] = Counter()
 
@@ -269,7 +269,7 @@ class _Screen:
             seed = first_seed(record.spec.matrix[record.choices[0].matrix], record.first_fresh)
             self._limit = record.spec.budget.seconds
             size = size if self._limit is None else f"runs for {self._limit:g} s"
-            size += f", drawn from seed {seed}"
+            size += f", from seed {seed}"
         self._console.print(f"campaign {directory.name}: {size}{goes_on}")
 
     def __enter__(self) -> Self:
@@ -313,7 +313,7 @@ class _Screen:
 
     def _say_failure(self, ran: Ran) -> None:
         failing = sum(
-            self._counts[verdict] for verdict in (*CODES, DISTURBED) if verdict != "valid"
+            self._counts[verdict] for verdict in (*CODES, TOLERATED) if verdict != "valid"
         )
         if failing > SHOWN_MAX or (self._conductor is not None and self._conductor.is_stuck):
             return
@@ -365,7 +365,7 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
             yield f"{title}:"
             yield from (f"    {name}: {', '.join(some)}" for name, some in values.items())
     if coverage.left_out:
-        yield "never drawn:"
+        yield "never tried:"
         yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())
 
 

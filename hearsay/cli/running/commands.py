@@ -114,7 +114,7 @@ def shrink(
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
-@takes_run_options(live=True, drawn=True)
+@takes_run_options(live=True, randomized=True)
 def campaign(
     options: dict[str, Any],
     *,
@@ -176,7 +176,7 @@ def campaign(
     ] = None,
     store: StoreOption = STORE,
 ) -> None:
-    """Hunt for bugs in many runs, drawn or described in a file.
+    """Search for bugs in many runs, random or described in a file.
 
     Without a file, each run has another mix of workload, faults, time-outs, rate, size and settings
     of the --system; an option that you give stays as it is. Failures are grouped by signature and

@@ -26,7 +26,7 @@ NOTHING = Inconclusive(Cause.NOTHING_TO_CHECK, "")
 FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash"\ntarget = "leader"\ncount = {}\n'
 CAMPAIGN = """
 canary = "none"
-unharmed_percent = {}
+no_effect_percent = {}
 [[matrix]]
 world = "simulated"
 workload = "register"
@@ -43,7 +43,7 @@ def test_every_workload_runs_live() -> None:
 
 
 @pytest.mark.parametrize(
-    ("faults", "answers", "is_unharmed"),
+    ("faults", "answers", "no_fault_took_effect"),
     [
         (NOTHING, valid(), True),
         (valid(), valid(), False),
@@ -53,12 +53,12 @@ def test_every_workload_runs_live() -> None:
         (Inconclusive(Cause.CHECKER_CRASHED, ""), valid(), False),
     ],
 )
-def test_a_run_is_unharmed_only_if_nothing_else_is_amiss(
-    faults: Verdict, answers: Verdict, is_unharmed: bool
+def test_a_run_is_without_effect_only_if_nothing_else_is_amiss(
+    faults: Verdict, answers: Verdict, no_fault_took_effect: bool
 ) -> None:
     verdicts = {"faults": faults, "answers": answers}
     run = JudgedRun(verdicts=verdicts, history=History(()), options=RunOptions(seed=0))
-    assert run.is_unharmed == is_unharmed
+    assert run.no_fault_took_effect == no_fault_took_effect
 
 
 @pytest.mark.deep
@@ -71,7 +71,7 @@ def test_a_fault_that_hit_nobody_is_counted_apart(tmp_path: Path, percent: int, 
     assert done.returncode == code, done
     (summary,) = tmp_path.glob("runs/campaigns/small/*/summary.json")
     counts = json.loads(summary.read_text())["counts"]
-    assert (counts["valid"], counts["unharmed"]) == (1, 1)
+    assert (counts["valid"], counts["no-effect"]) == (1, 1)
     assert not list(tmp_path.glob("runs/*/*/run.json")), "only failed runs are kept"
 
 

@@ -194,7 +194,7 @@ def test_the_campaigns_that_come_along_can_be_run(path: Path) -> None:
     assert tasks_of(spec, first_fresh=1)
 
 
-def test_damage_is_drawn_only_for_a_system_that_tolerates_it(tmp_path: Path) -> None:
+def test_damage_is_random_only_for_a_system_that_tolerates_it(tmp_path: Path) -> None:
     text = '[[matrix]]\nworld = "live"\nseeds = "1"\nsystem = "{}"\nfaults = ["damage"]'
     assert tasks(tmp_path, text.format("gossip-raft"))
     with pytest.raises(BadInput, match="tolerates_damage=True"):

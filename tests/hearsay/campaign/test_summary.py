@@ -79,23 +79,23 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 
 
 @pytest.mark.parametrize(
-    ("unharmed", "code", "said"),
+    ("spared", "code", "said"),
     [
         ({0, 2}, 0, "2 runs, which is within the 5% that are allowed."),
         ({0, 2, 3}, 3, "3 runs, which is more than the 5% of simulated runs that are allowed."),
         ({1}, 3, "1 run, which is more than the 5% of live runs that are allowed."),
     ],
 )
-def test_unharmed_runs_are_counted_apart_up_to_a_share(
-    unharmed: set[int], code: int, said: str
+def test_runs_without_effect_are_counted_apart_up_to_a_share(
+    spared: set[int], code: int, said: str
 ) -> None:
-    runs = [ran(number, "unharmed" if number in unharmed else "valid") for number in range(41)]
+    runs = [ran(number, "no-effect" if number in spared else "valid") for number in range(41)]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
-    assert (made.exit_code, made.counts["unharmed"], made.groups) == (code, len(unharmed), ())
+    assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
     assert sentence(made) == f"Nothing wrong was found in 41 runs; no fault took effect in {said}"
     assert said in page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
-    assert (len(cases.findall(".//skipped")), cases.findall(".//error")) == (len(unharmed), [])
+    assert (len(cases.findall(".//skipped")), cases.findall(".//error")) == (len(spared), [])
 
 
 def test_without_a_canary_none_is_missed() -> None:

@@ -21,7 +21,7 @@ import yaml
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import read_spec
 from hearsay.cli.init_ci import files
-from hearsay.cli.init_ci.files import write_night
+from hearsay.cli.init_ci.files import write_nightly
 
 SYSTEM = "from hearsay import System\nsystem = other = System()\n"
 WORKFLOW = ".github/workflows/hearsay.yml"
@@ -45,7 +45,7 @@ def contents() -> dict[Path, bytes]:
 
 def words_of(workflow: str | Path, command: str) -> list[str]:
     """Return the words of the workflow's script that begins with ``command``."""
-    steps = yaml.safe_load(Path(workflow).read_text())["jobs"]["night"]["steps"]
+    steps = yaml.safe_load(Path(workflow).read_text())["jobs"]["nightly"]["steps"]
     (script,) = (step["run"] for step in steps if step.get("run", "").startswith(command))
     return shlex.split(script)
 
@@ -64,8 +64,8 @@ def system_of(workflow: str | Path = WORKFLOW) -> str:
 
 
 def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    write_night(None)
-    night = runpy.run_path("noxfile.py")["night"]
+    write_nightly(None)
+    nightly = runpy.run_path("noxfile.py")["nightly"]
     campaign, handlers = Mock(), dict[int, Callable[[], object]]()
     campaign.wait.side_effect = lambda: handlers[signal.SIGTERM]() or 3
     campaign.terminate.return_value = None
@@ -73,7 +73,7 @@ def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.Mon
         patch.setattr(subprocess, "Popen", lambda _: campaign)
         patch.setattr(signal, "signal", handlers.__setitem__)
         with pytest.raises(SystemExit, match="3"):
-            night(Mock(posargs=[]))
+            nightly(Mock(posargs=[]))
     campaign.terminate.assert_called_once()
 
 
@@ -81,15 +81,15 @@ def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     put("server.py", "from os import system\n")
-    write_night(None)
+    write_nightly(None)
     assert system_of() == "my_system.py"
-    assert read_spec(Path("night.toml"))[0].matrix[0].draw
+    assert read_spec(Path("nightly.toml"))[0].matrix[0].randomize
     assert Path(words_of(WORKFLOW, "python -m pip")[-1]).read_bytes() == b"wheel"
     assert capsys.readouterr().out.count("wrote ") == 6
 
-    put("night.toml", Path("night.toml").read_text() + "nodes = 1\n")
+    put("nightly.toml", Path("nightly.toml").read_text() + "nodes = 1\n")
     before = contents()
-    write_night(None)
+    write_nightly(None)
     assert contents() == before
     assert capsys.readouterr().out.count("kept ") == 5
 
@@ -97,7 +97,7 @@ def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
 @pytest.mark.parametrize("given", ["a.py", "a.py:other", 'my db\'s/#: x/é "a".py:other'])
 def test_the_workflow_leads_to_the_system_that_was_named(given: str) -> None:
     put(given.removesuffix(":other"))
-    write_night(given)
+    write_nightly(given)
     assert system_of() == given
 
 
@@ -106,18 +106,18 @@ def test_the_workflow_lies_at_the_root_of_the_repository(monkeypatch: pytest.Mon
     put("tests/store.py")
     with monkeypatch.context() as patch:
         patch.chdir("tests")
-        write_night(None)
+        write_nightly(None)
     assert system_of() == "tests/store.py"
 
 
-def test_files_that_serve_something_else_are_kept_and_the_night_works_beside_them() -> None:
+def test_files_that_serve_something_else_are_kept_and_the_job_works_beside_them() -> None:
     put("a.py")
     put("noxfile.py", "import nox\n")
-    Path("night.toml").symlink_to("nowhere")
-    write_night(None)
+    Path("nightly.toml").symlink_to("nowhere")
+    write_nightly(None)
     put("b.py")
     before = contents()
-    write_night("b.py")
+    write_nightly("b.py")
     assert before.items() < contents().items()
     assert sorted(map(system_of, Path(".github/workflows").iterdir())) == ["a.py", "b.py"]
     assert Path("noxfile.py").read_text() == "import nox\n"
@@ -128,7 +128,7 @@ def test_a_bundled_system_gets_its_driver_from_the_address_of_hearsay(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(files, "address_of", lambda _: "git+https://example.org/h@1")
-    write_night("postgres_failover")
+    write_nightly("postgres_failover")
     assert system_of() == "postgres_failover"
     assert (
         words_of(WORKFLOW, "python -m pip")[-1] == "hearsay[postgres] @ git+https://example.org/h@1"
@@ -155,5 +155,5 @@ def test_nothing_is_written_without_one_system(given: str | None, said: str) -> 
         put(name, text)
     before = contents()
     with pytest.raises(BadInput, match=f"(?i){said}"):
-        write_night(given)
+        write_nightly(given)
     assert contents() == before

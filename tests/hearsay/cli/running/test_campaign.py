@@ -177,8 +177,8 @@ def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
         "inconclusive": 0,
         "environment": 0,
         "known": 0,
-        "unharmed": 0,
-        "disturbed": 0,
+        "no-effect": 0,
+        "inconclusive (tolerated)": 0,
     }
     groups = summary["groups"]
     assert isinstance(groups, list)

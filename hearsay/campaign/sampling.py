@@ -1,4 +1,4 @@
-"""Draw the options of a campaign's live runs, in the order that covers most.  No I/O.
+"""Choose the options of a campaign's live runs, in the order that covers most.  No I/O.
 
 A few minutes hold only some dozens of live runs, too few to leave them to chance.  So *themes*,
 mixes of faults that have often found bugs, take turns by their weights; and each other option gets
@@ -55,8 +55,8 @@ class Choices(Struct, frozen=True, kw_only=True):
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
         conflicts: Pairs of values that no run can have together.
         contended: The workloads that can be told to use fewer keys.
-        shares_nodes: True if the nodes run elsewhere, so that two runs would disturb each other.
-        left_out: What is never drawn, by the reason for that.
+        shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
+        left_out: What is never tried, by the reason for that.
     """
 
     matrix: int = 0
@@ -75,9 +75,9 @@ class _Theme:
 
     Attributes:
         weight: Its share of the runs.
-        kinds: Those of them that the system suffers are injected.
+        kinds: Those of them that the system supports are injected.
         own, others: The number of its own kinds, and of any kinds, that are added: the least tried.
-        always: Values that all its runs have; the other values of these options are drawn.
+        always: Values that all its runs have; the other values of these options vary.
         at_first: Values that its first run has, and then every other one.
     """
 
@@ -115,18 +115,18 @@ _THEMES: Final = (
 )
 
 
-def draw(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
+def sample(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
     """Yield the values for one run after another, without end."""
     order = _Order(choices, rng)
     while True:
         yield order.next_run()
 
 
-def typed_options(fixed: Mapping[str, Any], drawn: Mapping[str, str]) -> dict[str, Any]:
-    """Return the options of a run as a user would type them; ``fixed`` ones overrule ``drawn``."""
+def typed_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
+    """Return a run's options as a user would type them; ``fixed`` ones overrule ``sampled``."""
     typed = {"set": pairs_in(fixed.get("set")), "option": pairs_in(fixed.get("option"))}
     plain: dict[str, Any] = {}
-    for name, text in drawn.items():
+    for name, text in sampled.items():
         if name.startswith(SETTING):
             typed["set"] += [] if text == DEFAULT else [f"{name.removeprefix(SETTING)}={text}"]
         elif name in (CLIENTS, KEYS):
@@ -177,16 +177,16 @@ class _Order:
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
             chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
         wanted = {**({} if turn % 2 else theme.at_first), **theme.always}
-        drawn = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
+        sampled = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
         for name in (name for name in values if name != FAULTS):
-            drawn[name] = self._most_overdue(name, chosen, wanted.get(name))
-            chosen.append((name, drawn[name]))
+            sampled[name] = self._most_overdue(name, chosen, wanted.get(name))
+            chosen.append((name, sampled[name]))
         self._alone.update(chosen)
         self._together.update(permutations(chosen, 2))
-        drawn[TIME] = str(_TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1))
+        sampled[TIME] = str(_TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1))
         if theme is _CALM and dict(chosen)[WORKLOAD] in self._choices.contended:
-            drawn[KEYS] = "2"
-        return drawn
+            sampled[KEYS] = "2"
+        return sampled
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
         return sorted(kinds, key=lambda it: self._alone[FAULTS, it] + self._rng.random())[:count]

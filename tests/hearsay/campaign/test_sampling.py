@@ -1,4 +1,4 @@
-"""A campaign that draws its live runs: what it draws, in which order, and how it judges them."""
+"""A campaign of random live runs: what it chooses, in which order, and how it judges them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hearsay.base.errors import BadInput
 from hearsay.campaign import work
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
 from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
-from hearsay.campaign.records import DISTURBED, Ran, Record, Shrunk
+from hearsay.campaign.records import TOLERATED, Ran, Record, Shrunk
 from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
@@ -53,12 +53,12 @@ PLAIN = 'campaign, workloads = Campaign(), ("register",)'
 
 
 def system_in(folder: Path, more: str = "") -> str:
-    path = folder / "drawn_store.py"
+    path = folder / "random_store.py"
     path.write_text(SYSTEM.format(more=more))
     return str(path)
 
 
-def drawn(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
+def random_tasks(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
     spec, _ = spec_for({"system": system, "seed": 7, **typed}, runs)
     return tasks_of(spec, 0, choices_of(spec))
 
@@ -72,7 +72,7 @@ def kinds(tasks: Iterable[Task]) -> set[str]:
 
 
 def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
-    tasks = drawn(system_in(tmp_path), 50)
+    tasks = random_tasks(system_in(tmp_path), 50)
     first = tasks[:12]
     assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "kill:all", "tidy"}
     assert () in values(first, "faults")
@@ -90,20 +90,21 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
         check_task(task)
 
 
-def test_a_file_draws_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
-    system, file = system_in(tmp_path, PLAIN), tmp_path / "night.toml"
+def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
+    system, file = system_in(tmp_path, PLAIN), tmp_path / "nightly.toml"
     file.write_text(
-        f'[[matrix]]\nworld = "live"\ndraw = true\nsystem = "{system}"\nseeds = "7..46"'
+        f'[[matrix]]\nworld = "live"\nrandomize = true\nsystem = "{system}"\nseeds = "7..46"'
     )
     spec, _ = read_spec(file)
-    tasks = drawn(system)
+    tasks = random_tasks(system)
     assert tasks_of(spec, 0, choices_of(spec)) == tasks
-    assert [task.drawn for task in drawn(system, seed=8)] != [task.drawn for task in tasks]
+    others = random_tasks(system, seed=8)
+    assert [task.sampled for task in others] != [task.sampled for task in tasks]
 
 
 def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     fixed = {"faults": "partition", "time": 5, "rate": 7, "workload": "append"}
-    tasks = drawn(
+    tasks = random_tasks(
         system_in(tmp_path),
         set=["batch-size=3", "weak=no"],
         option=["clients=pinned"],
@@ -118,7 +119,7 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
 
 
 def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> None:
-    tasks = drawn(
+    tasks = random_tasks(
         system_in(
             tmp_path, f"{PLAIN}; defaults = Defaults(nodes=1); campaign = Campaign(nodes=(2,))"
         ),
@@ -127,13 +128,13 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
     assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
 
 
-def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
+def test_nothing_beyond_the_promise_is_random_tasks(tmp_path: Path) -> None:
     more = 'campaign = Campaign(tolerates="pause".__eq__); promises = "sequential"; workloads = ()'
-    tasks = drawn(system_in(tmp_path, more))
+    tasks = random_tasks(system_in(tmp_path, more))
     assert kinds(tasks) == {"pause"}
     assert values(tasks, "workload") == {"register"}
     assert not any("clients" in task.given.get("workload_options", {}) for task in tasks)
-    tasks = drawn("maelstrom", set=["bin=true"], workload="echo")
+    tasks = random_tasks("maelstrom", set=["bin=true"], workload="echo")
     assert "kill" not in kinds(tasks)
     assert values(tasks, "operation_timeout_ms") == {5000}, "a time-out would count against it"
 
@@ -156,7 +157,7 @@ def test_nothing_beyond_the_promise_is_drawn(tmp_path: Path) -> None:
 )
 def test_a_wrong_declaration_is_named(tmp_path: Path, more: str, problem: str) -> None:
     with pytest.raises(BadInput, match=problem):
-        drawn(system_in(tmp_path, more))
+        random_tasks(system_in(tmp_path, more))
 
 
 @dataclass(slots=True)
@@ -187,9 +188,9 @@ def conducted(folder: Path, outcome: Callable[[int], Ran]) -> Summary:
 
 @pytest.mark.parametrize(
     ("verdict", "runs", "code"),
-    [(DISTURBED, 4, 0), ("unharmed", 4, 0), (DISTURBED, 6, 3), ("environment", 1, 4)],
+    [(TOLERATED, 4, 0), ("no-effect", 4, 0), (TOLERATED, 6, 3), ("environment", 1, 4)],
 )
-def test_a_few_disturbed_runs_leave_a_campaign_valid(
+def test_a_few_inconclusive_runs_leave_a_campaign_valid(
     tmp_path: Path, verdict: str, runs: int, code: int
 ) -> None:
     assert conducted(tmp_path, lambda n: ran(n, verdict if n < runs else "valid")).exit_code == code
@@ -198,7 +199,7 @@ def test_a_few_disturbed_runs_leave_a_campaign_valid(
 def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
     results = {
         0: replace(failing(0, "partition:isolate"), effective=("partition:isolate",)),
-        1: replace(ran(1, DISTURBED), effective=("power",)),
+        1: replace(ran(1, TOLERATED), effective=("power",)),
     }
     summary = conducted(tmp_path, lambda number: results.get(number, ran(number)))
     (coverage,) = summary.coverage
@@ -226,7 +227,7 @@ def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_pa
     [
         ("tidy", None, "invalid", ("tidy",)),
         ("tidy", False, "invalid", ()),
-        ("pause", None, DISTURBED, ()),
+        ("pause", None, TOLERATED, ()),
         ("", None, "inconclusive", ()),
     ],
 )
