@@ -15,12 +15,15 @@
 
 A test fails if its run is invalid or inconclusive.  The report of the test then shows the
 evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay explain``.
-The marker only gives options, so a marked test also fails if it makes no run.
+The marker only gives options, so a marked test also fails if it makes no run.  A run without a
+``seed`` gets a new one each time, unless ``--hearsay-seed`` is given.
 """
 
 from __future__ import annotations
 
 import os
+import re
+import sys
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -30,6 +33,7 @@ import pytest
 
 import hearsay
 from hearsay.base.kernel_cache import use_kernel_cache
+from hearsay.base.wall_clock import fresh_seed
 
 if TYPE_CHECKING:
     from hearsay import JudgedRun, Judgement
@@ -37,10 +41,9 @@ if TYPE_CHECKING:
 STORE: Final = "runs"
 MARKER: Final = "hearsay"
 TIME_S: Final = 10.0
-SEED: Final = 0
-"""The default seed.  It is fixed, so that a test makes the same calls and faults every time."""
 
 _HAS_RUN: Final = pytest.StashKey[bool]()
+_SEED: Final = pytest.StashKey[int]()
 
 
 class NotValid(AssertionError):
@@ -62,7 +65,14 @@ class Asserting:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.getgroup("hearsay").addoption(
+    group = parser.getgroup("hearsay")
+    group.addoption(
+        "--hearsay-seed",
+        metavar="N",
+        type=int,
+        help="seed of the runs whose test gives none (default: a new one for each test)",
+    )
+    group.addoption(
         "--hearsay-store",
         metavar="DIR",
         default=STORE,
@@ -86,8 +96,13 @@ def pytest_ignore_collect(collection_path: Path) -> bool | None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Fail a marked test that would pass without having tested anything."""
-    yield
+    """Add the evidence to a failed ``assert verdict``; fail a marked test that made no run."""
+    try:
+        yield
+    except AssertionError as error:
+        for verdict in _asserted(error):
+            error.add_note(str(verdict))
+        raise
     if item.get_closest_marker(MARKER) and _HAS_RUN not in item.stash:
         pytest.fail(
             f"@pytest.mark.{MARKER} only gives options, and this test made no run with them;"
@@ -105,11 +120,10 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
     """
     from hearsay.runs.store import RunStore
 
-    defaults = {"seed": SEED, "time": TIME_S, "store": tmp_path / "hearsay", **_options(request)}
+    defaults = {"time": TIME_S, "store": tmp_path / "hearsay", **_options(request)}
 
     def judge(*system: Any, **options: Any) -> JudgedRun:
-        request.node.stash[_HAS_RUN] = True
-        run = hearsay.run(*system, **{**defaults, **options})
+        run = hearsay.run(*system, **_begin_run(request, {**defaults, **options}))
         if run or run.directory is None:
             return run
         kept = RunStore(_store(request)).adopt(run.directory)
@@ -135,9 +149,8 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     store, defaults = RunStore(_store(request)), _options(request)
 
     def judge(**options: Any) -> JudgedRun:
-        request.node.stash[_HAS_RUN] = True
-        given = read_options({**defaults, **options})
-        task = Task(number=0, live=False, seed=given.pop("seed", SEED), given=given)
+        given = read_options(_begin_run(request, {**defaults, **options}))
+        task = Task(number=0, live=False, seed=given.pop("seed"), given=given)
         return simulator_for(task).run(task, store, check_seconds=CHECK_SECONDS)
 
     return Asserting(judge)
@@ -147,6 +160,37 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
 def hearsay_check() -> Asserting:
     """Return ``hearsay.check``, made to fail the test unless the history is valid."""
     return Asserting(hearsay.check)
+
+
+def _asserted(error: AssertionError) -> list[Judgement]:
+    """Return the verdicts, other than valid ones, that the failed ``assert`` statement has used.
+
+    pytest itself would cut their text short and put it on one line, and it has a hook only for
+    comparisons.  But it keeps the value of each subexpression in a variable named "@py_assert...".
+    """
+    # Tests that do not use Hearsay must not pay for importing it.
+    if isinstance(error, NotValid) or "hearsay.library.judgement" not in sys.modules:
+        return []
+    entry = pytest.ExceptionInfo.from_exception(error).traceback[-1]
+    words = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []
+    used = (it for name, it in entry.locals.items() if name in words or name.startswith("@py_"))
+    return list(dict.fromkeys(it for it in used if isinstance(it, hearsay.Judgement) and not it))
+
+
+def _begin_run(request: pytest.FixtureRequest, options: dict[str, Any]) -> dict[str, Any]:
+    """Note that the test makes a run; return ``options``, with the test's seed if they have none.
+
+    The seed is chosen only now, since all workers of xdist must collect the same tests.
+    """
+    test = request.node
+    test.stash[_HAS_RUN] = True
+    if options.get("seed") is not None:
+        return options
+    if _SEED not in test.stash:
+        given = request.config.getoption("--hearsay-seed")
+        seed = test.stash[_SEED] = fresh_seed() if given is None else given
+        test.add_report_section("call", "seed", f"repeat this test with --hearsay-seed={seed}")
+    return {**options, "seed": test.stash[_SEED]}
 
 
 def _options(request: pytest.FixtureRequest) -> dict[str, Any]:

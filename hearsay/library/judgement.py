@@ -34,8 +34,8 @@ class Judgement:
         verdict.write_report("report.html")
     ```
 
-    `repr` gives the same text as `str`, so a failed `assert verdict` shows the evidence.  A
-    notebook shows it with the report.
+    Under pytest, a failed `assert verdict` shows the same text.  A notebook shows it with the
+    report.
 
     Attributes:
         verdicts: The verdict of each checker, by its name.
@@ -116,7 +116,8 @@ class Judgement:
     def __str__(self) -> str:
         return "\n".join((self.sentence, *self._lines()))
 
-    __repr__ = __str__
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__}: {self.exit_code.name.lower()}>"
 
     def _repr_html_(self) -> str:
         evidence = escape("\n".join(self._lines()))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -113,7 +114,7 @@ def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.
     (information / "entry_points.txt").write_text("[pytest11]\nhearsay = hearsay.pytest_plugin\n")
     path = os.pathsep.join((str(ROOT), str(installed)))
     monkeypatch.setenv("PYTHONPATH", path)
-    pytester.makeini("[pytest]\naddopts = -p no:cacheprovider --strict-markers\n")
+    pytester.makeini("[pytest]\naddopts = -p no:cacheprovider --strict-markers --hearsay-seed=0\n")
     return pytester
 
 
@@ -229,6 +230,60 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         "give options by name, not by position: ('partition',)",
     ):
         assert problem in said
+
+
+@pytest.mark.deep
+def test_a_plain_assert_shows_the_whole_evidence_of_its_own_verdict(suite: pytest.Pytester) -> None:
+    suite.makepyfile("""
+        import hearsay
+
+        OPS = [
+            {"f": f, "value": value, "start": 2.0 * n, "end": 2.0 * n + 1}
+            for n, (f, value) in enumerate([("write", 1), ("write", 2), ("read", 1)])
+        ]
+
+        def test_call():
+            assert hearsay.check(OPS, model="register")
+
+        def test_name():
+            verdict = hearsay.check(OPS, model="register")
+            assert verdict, verdict
+
+        def test_something_else():
+            verdict = hearsay.check(OPS, model="register")
+            assert not verdict
+            assert len(OPS) == 4
+    """)
+    done = suite.runpytest_subprocess("-rN")
+    done.assert_outcomes(failed=3)
+    done.stdout.fnmatch_lines(
+        ["E * Invalid: Stale read*", "E * op 0: *", "E * op 1: *", "E * op 2: *"] * 2
+    )
+    assert done.stdout.str().count("Invalid: Stale read") == 2
+    assert "\\n" not in done.stdout.str()
+    assert f"{ROOT}/hearsay" not in done.stdout.str().replace("hearsay/__init__.py", "")
+
+
+@pytest.mark.deep
+def test_seeds_are_fresh_and_printed_unless_they_are_fixed(suite: pytest.Pytester) -> None:
+    suite.makeini("[pytest]")
+    suite.makepyfile("""
+        import pytest
+
+        @pytest.mark.parametrize("given", [{}, {}, {"seed": 5}])
+        def test_it(hearsay_simulated, given):
+            run = hearsay_simulated.judge(workload="register", faults="none", time=1, **given)
+            pytest.fail(f"made with {run.options.seed}")
+    """)
+
+    def seeds(*options: str) -> tuple[list[str], ...]:
+        said = suite.runpytest_subprocess(*options).stdout.str()
+        patterns = (r"^E .*made with (\d+)", r"with --hearsay-seed=(\d+)")
+        return tuple(sorted(re.findall(it, said, re.MULTILINE)) for it in patterns)
+
+    used, printed = seeds("-n", "2")
+    assert (used, len(set(used))) == (sorted([*printed, "5"]), 3)
+    assert seeds("--hearsay-seed", "7") == (["5", "7", "7"], ["7", "7"])
 
 
 def test_a_marked_test_that_makes_no_run_fails(suite: pytest.Pytester) -> None:
