@@ -88,11 +88,18 @@ class CampaignWatcher(Protocol):
 
 
 def open_campaign(
-    store: Path, file: Path | None, spec: Spec, text: str, *, resume: bool = False
+    store: Path,
+    file: Path | None,
+    spec: Spec,
+    text: str,
+    *,
+    resume: bool = False,
+    seed: int | None = None,
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
 
     Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
+    Fresh seeds count up from ``seed``, if it is given.
 
     Raises:
         BadInput: The file of known failures, or an option of random runs, is wrong.
@@ -104,7 +111,7 @@ def open_campaign(
         file=str(file or ""),
         text=text,
         spec=spec,
-        first_fresh=fresh_seed(),
+        first_fresh=fresh_seed() if seed is None else seed,
         started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
         commit=commit(),
         choices=choices_of(spec),
@@ -173,10 +180,10 @@ class Conductor:
             EnvironmentFailure: Records cannot be written, or no workers are left.
         """
         try:
-            self._do("canary", self._canary())
+            self._do("self-test", self._canary())
             waiting = undone(self.tasks, self.findings)
             runs = self._runs(waiting)
-            self._do("runs", _Asking(lambda: next(runs, None) or self._urgent()), len(waiting))
+            self._do("running", _Asking(lambda: next(runs, None) or self._urgent()), len(waiting))
             while items := self._to_look_into(group_findings(self.findings)):
                 self._do("examining failures", self._in_time(items), len(items))
         except KeyboardInterrupt:
@@ -239,7 +246,7 @@ class Conductor:
             is_required = task.number in required
             if is_required or self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
-            elif not task.is_random:  # More are generated than can be made.
+            elif not task.is_extra:
                 self._ending = Ending.BUDGET_SPENT
 
     def _urgent(self) -> Item | None:

@@ -7,7 +7,8 @@ no markup, HTML, link or @mention takes effect, and never in a table, where a "|
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
@@ -15,7 +16,6 @@ from hearsay.campaign import wording
 from hearsay.campaign.records import CODES, KNOWN, Findings, Ran
 from hearsay.campaign.summary import Ending, FailureGroup, Summary
 from hearsay.campaign.task import Task
-from hearsay.campaign.wording import versions
 from hearsay.histories.quantities import format_count
 from hearsay.report.wording import visible
 
@@ -40,7 +40,6 @@ def markdown(summary: Summary) -> str:
         *_bounded(failures),
         *_known(summary),
         "### What was covered",
-        f"{wording.counts(summary)}, in {summary.seconds:,.0f} s.",
         "\n".join(_bounded(_covered(summary))),
         _plain(wording.self_test(summary)),
         "All paths lie in the run store, which is `runs/` unless you chose another."
@@ -85,7 +84,7 @@ def _known(summary: Summary) -> Iterator[str]:
     if summary.known:
         yield "### Known failures"
         lines = (
-            f"- {_code(one.finding)}, {wording.sightings(one)}: {_plain(one.reason)}"
+            f"- {_code(wording.known_failure(one))}, {wording.sightings(one)}: {_plain(one.reason)}"
             + (f" (report: {_code(f'{one.run}/report.html')})" if one.run else "")
             for one in summary.known
         )
@@ -94,17 +93,16 @@ def _known(summary: Summary) -> Iterator[str]:
 
 
 def _covered(summary: Summary) -> Iterator[str]:
+    for title, text in wording.tested(summary).items():
+        yield f"- {title.capitalize()}: {_code(text)}"
     for one in summary.coverage:
         for title, values in (("Tried", one.reached), ("Not reached", one.not_reached)):
             lists = (f"{_plain(name)} {_code(', '.join(some))}" for name, some in values.items())
             yield from [f"- {title}: {'; '.join(lists)}"] if values else ()
     listed = [cell for cell in summary.table if cell.has_runs and not cell.is_random]
     for world in dict.fromkeys(cell.world for cell in listed):
-        cells = [cell for cell in listed if cell.world == world]
-        workloads = dict.fromkeys(cell.workload for cell in cells)
-        faults = dict.fromkeys(kind for cell in cells for kind in cell.faults.split(", "))
-        said = f"workload {_code(', '.join(workloads))}; faults {_code(', '.join(faults))}"
-        yield f"- {world.capitalize()} runs: {said}"
+        workloads = dict.fromkeys(cell.workload for cell in listed if cell.world == world)
+        yield f"- Workloads of {world} runs: {_code(', '.join(workloads))}"
 
 
 def _bounded(parts: Iterable[str]) -> Iterator[str]:
@@ -147,7 +145,7 @@ def _line(text: str) -> str:
 
 
 # --------------------------------------------------------------------------------------
-# Write the results of a campaign as JUnit XML, with a test case for each task, for CI systems.
+# Write the results of a campaign as JUnit XML, with a test case for each run that was made.
 
 # XML cannot express most control characters, so all texts pass through ``visible``.
 _TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "error"}
@@ -160,53 +158,59 @@ def junit(summary: Summary, tasks: Sequence[Task], findings: Findings) -> bytes:
     failures, runs in which no fault took effect, and tolerated inconclusive runs count as
     skipped.
     """
-    done = [findings.ran[task.number] for task in tasks if task.number in findings.ran]
-    suite = ET.Element(
-        "testsuite",
-        name=summary.campaign,
-        tests=str(len(tasks)),
-        failures=str(sum(ran.verdict == "invalid" for ran in done)),
-        errors=str(sum(ran.verdict in {"inconclusive", "environment"} for ran in done)),
-        skipped=str(len(tasks) - sum(ran.verdict in CODES for ran in done)),
-        time=f"{sum(ran.seconds for ran in done):.3f}",
-    )
-    properties = ET.SubElement(suite, "properties")
-    for name, value in versions(summary).items():
-        ET.SubElement(properties, "property", name=visible(name), value=visible(value))
-    for task in tasks:
-        suite.append(_case(summary, task, findings.ran.get(task.number)))
-    return _file(suite)
+    cases = [_case(summary, it, ran) for it in tasks if (ran := findings.ran.get(it.number))]
+    # Otherwise a campaign that made too few runs, or missed its canary, would look green.
+    if summary.exit_code and not any(ran.verdict in _TAGS for ran in findings.ran.values()):
+        cases.append(_error(f"{wording.headline(summary)} {wording.ending(summary)}"))
+    return _file(summary.campaign, cases, wording.versions(summary))
 
 
 def junit_of_error(problem: str) -> bytes:
     """Return a JUnit file with one error: the ``problem`` that kept a campaign from running."""
-    suite = ET.Element("testsuite", name="campaign", tests="1", failures="0", errors="1")
-    case = ET.SubElement(suite, "testcase", classname="campaign", name="the campaign runs")
+    return _file("campaign", [_error(problem)], {})
+
+
+def _error(problem: str) -> ET.Element:
+    case = ET.Element("testcase", classname="campaign", name="the campaign has a verdict", time="0")
     ET.SubElement(case, "error", message=visible(problem))
-    return _file(suite)
+    return case
 
 
-def _file(suite: ET.Element) -> bytes:
+def _file(campaign: str, cases: Sequence[ET.Element], versions: Mapping[str, str]) -> bytes:
     root = ET.Element("testsuites", name="hearsay")
-    root.append(suite)
+    outcomes = Counter(outcome.tag for case in cases for outcome in case)
+    suite = ET.SubElement(
+        root,
+        "testsuite",
+        name=campaign,
+        tests=str(len(cases)),
+        failures=str(outcomes["failure"]),
+        errors=str(outcomes["error"]),
+        skipped=str(outcomes["skipped"]),
+        time=f"{sum(float(case.attrib['time']) for case in cases):.3f}",
+    )
+    properties = ET.SubElement(suite, "properties")
+    for name, value in versions.items():
+        ET.SubElement(properties, "property", name=visible(name), value=visible(value))
+    suite.extend(cases)
     ET.indent(root)
     written: bytes = ET.tostring(root, encoding="utf-8", xml_declaration=True)
     return written + b"\n"
 
 
-def _case(summary: Summary, task: Task, ran: Ran | None) -> ET.Element:
+def _case(summary: Summary, task: Task, ran: Ran) -> ET.Element:
     world = "live" if task.live else "simulated"
     case = ET.Element(
         "testcase",
         classname=f"{world}.{task.given.get('workload', 'any')}",
         name=visible(task.title),
-        time=f"{0.0 if ran is None else ran.seconds:.3f}",
+        time=f"{ran.seconds:.3f}",
     )
-    if ran is None:
-        ET.SubElement(case, "skipped", message="the campaign ended before this run")
-    elif ran.verdict == KNOWN:
+    if ran.verdict == KNOWN:
         known = (summary.known[number] for number in ran.known)
-        said = "; ".join(f"known failure ({one.finding}): {one.reason}" for one in known)
+        said = "; ".join(
+            f"known failure ({wording.known_failure(one)}): {one.reason}" for one in known
+        )
         ET.SubElement(case, "skipped", message=visible(said))
     elif ran.verdict not in CODES:
         kept = f" (run: {ran.run})" if ran.run else ""

@@ -58,7 +58,7 @@ def group_findings(findings: Findings) -> list[Group]:
     groups: dict[str, Group] = {}
     failures = [ran for ran in findings.ran.values() if ran.has_failed]
     for failure in sorted(failures, key=lambda ran: _best_first(ran, findings)):
-        signature = _signature_of(failure)
+        signature = signature_of(failure)
         new = Group(signature=signature, shrunk=findings.shrunk.get(failure.task))
         group = groups.setdefault(signature, new)
         group.members.append(failure)
@@ -97,7 +97,8 @@ def to_run_again(
     return chosen
 
 
-def _signature_of(failure: Ran) -> str:
+def signature_of(failure: Ran) -> str:
+    """Return the signature of the group to which a failed run belongs."""
     if failure.found:
         return failure.found[0]
     return f"{failure.verdict}: {without_numbers(failure.cause)}"

@@ -52,6 +52,18 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     set: dict[str, str | int | float | bool] = {}
     option: dict[str, str | int | float | bool] = {}
 
+    @property
+    def conditions(self) -> str:
+        """Return the conditions as they are written in the file, such as "nodes = 1"; or ""."""
+        fields = {
+            **{name: getattr(self, name) for name in ("system", "workload", "faults", "nodes")},
+            **{f"set.{name}": value for name, value in self.set.items()},
+            **{f"option.{name}": value for name, value in self.option.items()},
+        }
+        return ", ".join(
+            f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
+        )
+
     def names(self, signature: str) -> bool:
         """Return whether this entry is about the failure with that signature."""
         is_of_kind = not self.finding or f"{signature}: ".startswith(f"{self.finding}: ")

@@ -115,7 +115,7 @@ def _git(folder: Path | None, *arguments: str) -> str:
 
 # --------------------------------------------------------------------------------------
 
-SCHEMA_VERSION: Final = 1
+SCHEMA_VERSION: Final = 2
 
 NO_EFFECT: Final = "no-effect"
 """The verdict of a run that passed every check, but in which no fault took effect.
@@ -150,7 +150,9 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         is_bad_input: True if it could not be run for a mistake in the user's code or options.
         at: The age of the campaign in seconds when this result came.
-        evidence: The first lines of the proof of ``found``.
+        checked: The checkers that came to a verdict on the system.
+        invariants: The invariants that were checked.
+        evidence: The proof of the first of ``found``.
         known: The indexes of the known failures that the run showed.
         excused: The signatures that they match.
     """
@@ -166,6 +168,8 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     effective: tuple[str, ...] = ()
     is_bad_input: bool = False
     at: float = 0.0
+    checked: tuple[str, ...] = ()
+    invariants: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
     excused: tuple[str, ...] = ()
@@ -253,10 +257,10 @@ CODES: Final = {
 class CampaignRecord(Struct, frozen=True, kw_only=True):
     """The contents of ``campaign.json``.
 
-    ``text`` is the campaign file's content, and ``spec`` its parsed form. ``first_fresh`` is a
-    random seed, chosen once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
-    from it. ``spec``, ``first_fresh`` and ``choices`` determine all runs of the campaign.  Without
-    a campaign file, ``file`` is empty and ``text`` holds the options.  ``commit`` is Hearsay's own.
+    ``text`` is the campaign file's content and the options, and ``spec`` their parsed form.
+    Wherever the file says ``seeds = {fresh = N}``, the N seeds count up from ``first_fresh``.
+    ``spec``, ``first_fresh`` and ``choices`` determine all runs of the campaign.  Without a
+    campaign file, ``file`` is empty.  ``commit`` is Hearsay's own.
     """
 
     schema_version: int = SCHEMA_VERSION

@@ -19,7 +19,7 @@ from hearsay.base.seeds import derive
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure, read_known
-from hearsay.campaign.sampling import Choices, sample, typed_options
+from hearsay.campaign.sampling import Choices, pairs_in, sample, typed_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
 from hearsay.driver.system_file import load_system, with_defaults
@@ -42,7 +42,7 @@ _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
 
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The setting ``seeds = {fresh = N}``: use N new seeds each time the campaign is started.
+    """The setting ``seeds = {fresh = N}``: use up to N new seeds each time the campaign is started.
 
     A campaign that is resumed keeps its seeds.
     """
@@ -80,7 +80,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
         world: Real processes, or the simulator of the built-in cluster.
         randomize: Vary the options that a live run leaves open; simulated runs always do.
         explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
-        seeds: "7", "1..4", or {fresh = N} for N new seeds in each campaign.
+        seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.
     """
 
     world: Literal["live", "simulated"]
@@ -109,15 +109,16 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     budget: CampaignBudget = CampaignBudget()
 
 
-def read_spec(path: Path) -> tuple[Spec, str]:
-    """Read and validate a campaign file; return its parsed ``Spec`` and its raw text.
+def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec, str]:
+    """Read and validate a campaign file; return its ``Spec``, and a text that identifies it.
 
-    Paths in the file are relative to it; those in the result, to the current directory.
+    Paths in the file are relative to it; those in the result, to the current directory.  ``typed``
+    has options of ``hearsay run`` that all runs get, whatever the file says.
 
     Raises:
-        BadInput: The file cannot be read or is wrong; the message names file, line and field.
+        BadInput: The file or an option is wrong; the message names its line and field, or its flag.
     """
-    file = TomlFile(path)
+    file, typed = TomlFile(path), typed or {}
     limits = (name for name in CampaignBudget.__struct_fields__ if name.endswith("seconds"))
     spec = file.decode(Spec, durations=[("budget", name) for name in limits])
     spec = replace(
@@ -128,19 +129,22 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     )
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)
+    spec = replace(spec, matrix=tuple(_with_options(matrix, typed) for matrix in spec.matrix))
     systems = set[str]()
     for number, matrix in enumerate(spec.matrix):
         try:
             systems |= check_matrix(matrix)
         except BadOption as error:
             option = error.option.removeprefix("--")
+            if option.replace("-", "_") in typed:
+                raise
             names = {one.name: name for one, name, _ in _lists(matrix)}
             field = ("matrix", number, names.get(option, option))
             raise file.wrong(field, error.problem) from error
         except BadInput as error:
             raise file.wrong(("matrix", number), str(error)) from error
     canary = spec.canary or (CANARY if BUILT_IN in systems else NO_CANARY)
-    return replace(spec, canary=canary), file.text
+    return replace(spec, canary=canary), file.text + json.dumps(typed, sort_keys=True)
 
 
 def check_matrix(matrix: Matrix) -> set[str]:
@@ -201,8 +205,10 @@ def known_of(spec: Spec) -> tuple[KnownFailure, ...]:
     return read_known(Path(spec.known), names, workloads, faults)
 
 
-def first_seed(matrix: Matrix, first_fresh: int) -> int:
-    return _seeds(matrix.seeds, first_fresh)[0]
+def first_seed(spec: Spec, first_fresh: int) -> int | None:
+    """Return the ``--seed`` that generates the same runs again; ``None`` if the file lists all."""
+    generated = (it for it in spec.matrix if _is_random(it) or isinstance(it.seeds, Fresh))
+    return next((_seeds(matrix.seeds, first_fresh)[0] for matrix in generated), None)
 
 
 def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> tuple[Task, ...]:
@@ -258,6 +264,21 @@ def _with_paths(matrix: Matrix, folder: Path) -> Matrix:
     return replace(matrix, **paths)
 
 
+def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:
+    """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
+    changes = dict(typed)
+    if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
+        changes["seeds"] = f"{seed}..{seed + len(seeds_of(matrix.seeds)) - 1}"
+    for option, name, values in _lists(matrix):
+        if (value := typed.get(option.identifier)) is None:
+            continue
+        if isinstance(value, list):
+            names = {pair.partition("=")[0] for pair in value}
+            value = [it for it in pairs_in(values[0]) if it.partition("=")[0] not in names] + value
+        changes |= {name: None, option.identifier: value}
+    return replace(matrix, **changes)
+
+
 def _typed(matrix: Matrix) -> Iterator[dict[str, Any]]:
     lists = {option.identifier: values for option, _, values in _lists(matrix)}
     return (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
@@ -281,8 +302,14 @@ def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
 
 def _listed(matrix: Matrix, seeds: range) -> Iterator[Task]:
     for seed, given in product(seeds, combinations(matrix)):
-        is_live = matrix.world == "live"
-        yield Task(number=0, live=is_live, seed=seed, given=dict(given), explore=matrix.explore)
+        yield Task(
+            number=0,
+            live=matrix.world == "live",
+            seed=seed,
+            given=dict(given),
+            explore=matrix.explore,
+            is_extra=isinstance(matrix.seeds, Fresh) and seed != seeds[0],
+        )
 
 
 def _random(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
@@ -294,7 +321,15 @@ def _random(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[T
     for seed, index in product(seeds, orders):
         sampled = next(orders[index])
         given = read_options(with_defaults(typed_options(choices[index].fixed, sampled)))
-        yield Task(number=0, live=True, seed=seed, given=given, choices=index, sampled=sampled)
+        yield Task(
+            number=0,
+            live=True,
+            seed=seed,
+            given=given,
+            choices=index,
+            sampled=sampled,
+            is_extra=True,
+        )
 
 
 def _seeds(seeds: str | Fresh, first_fresh: int) -> range:

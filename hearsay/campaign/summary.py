@@ -30,7 +30,7 @@ from hearsay.campaign.task import Task, required_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 
-SCHEMA_VERSION: Final = 1
+SCHEMA_VERSION: Final = 2
 MEMBERS_MAX: Final = 20
 """At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
 
@@ -72,7 +72,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
         story: The first steps of the shrunk run.
         shrunk_run: The shrunk run's path relative to the run store, or empty.
         not_shrunk: The reason why there is no shrunk run, or empty.
-        evidence: The first lines of the proof that the first of them failed.
+        evidence: The proof that the first of them failed.
         test: The path of its pytest file relative to the run store, or empty.
         entry: The lines that would list these failures as known.
     """
@@ -101,6 +101,7 @@ class KnownSummary(Struct, frozen=True, kw_only=True):
     """
 
     finding: str
+    conditions: str
     reason: str
     size: int
     run: str
@@ -142,8 +143,11 @@ class Summary(Struct, frozen=True, kw_only=True):
         versions: The version of each system that tells it.
         hearsay: Hearsay's own version.
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
-        tasks: The number of planned runs; of random ones, only those that were made.
+        tasks: The number of planned runs; of extra ones, only those that were made.
         counts: The number of runs for each verdict.
+        faults: The number of runs in which each kind of fault was injected.
+        checked: The number of runs on which each checker came to a verdict.
+        invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
         no_effect_percent: The share of ``NO_EFFECT`` runs that the campaign file allows.
     """
@@ -162,6 +166,9 @@ class Summary(Struct, frozen=True, kw_only=True):
     exit_code: int
     tasks: int
     counts: dict[str, int]
+    faults: dict[str, int]
+    checked: dict[str, int]
+    invariants: tuple[str, ...]
     no_effect_percent: float = 0.0
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
@@ -179,6 +186,11 @@ class Summary(Struct, frozen=True, kw_only=True):
     @property
     def done(self) -> int:
         return sum(self.counts.values())
+
+    @property
+    def made(self) -> dict[str, int]:
+        """Return the numbers of "live" and "simulated" runs that were made, if any were planned."""
+        return {world: counts.total() for world, counts in _by_world(self.table).items()}
 
     @property
     def missed(self) -> tuple[str, ...]:
@@ -219,9 +231,9 @@ def summarize(
     """
     canary = findings.canary
     table = _table(planned(tasks, findings), findings)
-    randomized = [record.spec.matrix[choices.matrix] for choices in record.choices]
     code = _code(record, findings, ending, table)
-    counts = _counts(findings.ran.values())
+    runs = findings.ran.values()
+    counts = _counts(runs)
     return Summary(
         campaign=campaign,
         file=record.file,
@@ -236,6 +248,9 @@ def summarize(
         exit_code=code,
         tasks=len(planned(tasks, findings)),
         counts=counts,
+        faults=Counter(sorted(kind for ran in runs for kind in ran.faults)),
+        checked=Counter(sorted(name for ran in runs for name in ran.checked)),
+        invariants=tuple(sorted({name for ran in runs for name in ran.invariants})),
         no_effect_percent=record.spec.no_effect_percent,
         canary=None
         if canary is None
@@ -247,7 +262,7 @@ def summarize(
         ),
         groups=tuple(_group(group, tasks, tests or {}) for group in groups),
         table=table,
-        seed=first_seed(randomized[0], record.first_fresh) if randomized else None,
+        seed=first_seed(record.spec, record.first_fresh),
         coverage=tuple(coverage_of(record.choices, tasks, findings)),
         known_file=record.spec.known,
         known=tuple(_known(record, findings)),
@@ -260,7 +275,7 @@ def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
     return [
         task
         for task in tasks
-        if not task.is_random or task.number in findings.ran or task.number in required
+        if not task.is_extra or task.number in findings.ran or task.number in required
     ]
 
 
@@ -318,6 +333,7 @@ def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]
         excused = {name: None for ran in runs for name in ran.excused if entry.names(name)}
         yield KnownSummary(
             finding=entry.signature or entry.finding,
+            conditions=entry.conditions,
             reason=entry.reason,
             size=len(runs),
             run=runs[0].run if runs else "",

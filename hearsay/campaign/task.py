@@ -31,6 +31,7 @@ class Task(Struct, frozen=True, kw_only=True):
         choices: If its options were chosen: the index of the campaign's ``Choices`` that gave them.
         sampled: The values that were chosen.
         explore: The explorer of a simulated run.
+        is_extra: True if it only fills the time, so that the campaign is complete without it.
     """
 
     number: int
@@ -40,6 +41,7 @@ class Task(Struct, frozen=True, kw_only=True):
     choices: int | None = None
     sampled: dict[str, str] = {}
     explore: str = RANDOM
+    is_extra: bool = False
 
     @property
     def is_random(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import assert_never
 
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
@@ -52,10 +53,22 @@ def sentence(summary: Summary) -> str:
     return f"{said}{_without_effect(summary)}."
 
 
-def counts(summary: Summary) -> str:
-    """Return "7 of 8 runs: 5 valid, 2 invalid"."""
-    some = ", ".join(f"{count:,} {name}" for name, count in summary.counts.items() if count)
-    return f"{summary.done:,} of {format_count(summary.tasks, 'run')}: {some or 'none'}"
+def tested(summary: Summary) -> dict[str, str]:
+    """Say which runs were made, which faults they had, and what was checked in them."""
+    worlds = " and ".join(f"{count:,} {world}" for world, count in summary.made.items())
+    rows = {
+        "runs": f"{worlds} in {summary.seconds:,.0f} s: {counts(summary.counts)}",
+        "faults": _in_runs(summary.faults) or "none",
+        "checked": _in_runs(summary.checked) or "nothing",
+        "invariants": ", ".join(summary.invariants),
+    }
+    return {title: text for title, text in rows.items() if text}
+
+
+def counts(verdicts: Mapping[str, int]) -> str:
+    """Return "5 valid, 2 invalid"."""
+    some = ", ".join(f"{count:,} {name}" for name, count in verdicts.items() if count)
+    return some or "no results"
 
 
 def versions(summary: Summary) -> dict[str, str]:
@@ -86,6 +99,11 @@ def repetitions(group: FailureGroup) -> str:
     return f" ({group.failed_again} of {made} failed in the same way)" if group.run_again else ""
 
 
+def known_failure(known: KnownSummary) -> str:
+    """Return the signature of a known failure, and the conditions under which it is accepted."""
+    return known.finding + (f" if {known.conditions}" if known.conditions else "")
+
+
 def sightings(known: KnownSummary) -> str:
     """Say how often a known failure showed."""
     return f"seen in {format_count(known.size, 'run')}" if known.size else "not seen this time"
@@ -103,7 +121,7 @@ def warnings(summary: Summary) -> list[str]:
 
 def where_to_list(summary: Summary) -> str:
     """Say where the entry for a new failure belongs."""
-    file = summary.known_file or 'a file that a campaign file names with known = "FILE"'
+    file = summary.known_file or "a file that you name with --known"
     return f"Add this to {file}, and give a reason. Remove a condition to accept more runs."
 
 
@@ -120,10 +138,14 @@ def ending(summary: Summary) -> str:
         case Ending.ENOUGH_FAILURES:
             return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:
-            rest = "" if summary.coverage else f" with {left} runs left"
+            rest = f" with {left} runs left" if summary.seed is None else ""
             return f"Interrupted{rest}; to go on, repeat the command with --resume."
         case _:
             assert_never(summary.ending)
+
+
+def _in_runs(runs: Mapping[str, int]) -> str:
+    return ", ".join(f"{name} ({format_count(count, 'run')})" for name, count in runs.items())
 
 
 def _without_effect(summary: Summary) -> str:

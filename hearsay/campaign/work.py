@@ -7,6 +7,7 @@ record counts; stored runs that no record refers to are deleted later.
 from __future__ import annotations
 
 import math
+import sys
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -33,15 +34,14 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, simulator_of
 from hearsay.campaign.task import Task
-from hearsay.checker.verdict import Inconclusive, Invalid, by_time, combine, signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, combine, signatures
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.library.shrink import shrink_live
-from hearsay.report.text import explanation_lines
-from hearsay.report.wording import shorten
+from hearsay.report.text import failure_lines
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomalies, sentence
@@ -49,7 +49,8 @@ from hearsay.runs.workers import Pool
 from hearsay.shrinking.reproduction import describe_size
 
 CANARY_RUNS_MAX: Final = 50
-EVIDENCE_LINES_MAX: Final = 24
+_ABOUT_THE_RUN: Final = ("answers", "faults", "vacuity")
+"""These checkers judge whether a run proves anything, and not whether the system is correct."""
 
 
 def perform(place: WorkerSettings, item: Item) -> Record:
@@ -167,6 +168,7 @@ def _cause(done: JudgedRun) -> str:
 
 def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     done = _do(place, task)
+    decided = {name: it for name, it in done.verdicts.items() if not isinstance(it, Inconclusive)}
     ran = Ran(
         task=task.number,
         verdict=_word(done),
@@ -177,6 +179,8 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
         run=_name(done.directory),
         seconds=_seconds(clock),
         effective=_effective(done),
+        checked=tuple(name for name in decided if name not in _ABOUT_THE_RUN),
+        invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
     )
     if ran.verdict == "invalid":
         ran = with_findings(ran, done, place.known)
@@ -213,21 +217,15 @@ def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) ->
             return structs.replace(ran, verdict=KNOWN)
         rest = replace(done, verdicts=undecided)
         return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence, cause=_cause(rest))
-    firsts = {name: _first_of_each_kind(verdict) for name, verdict in new.items()}
-    lines = [shorten(line, 400) for line in explanation_lines(firsts, done.history)]
-    if len(lines) > EVIDENCE_LINES_MAX:
-        lines[EVIDENCE_LINES_MAX:] = ["... the report has the rest"]
+    lines = failure_lines(
+        new, done.history, "see the report", width=sys.maxsize, rows_max=sys.maxsize
+    )
     return structs.replace(
         ran,
         sentence=sentence(combine(new.values())),
         found=signatures(new),
         evidence=tuple(lines),
     )
-
-
-def _first_of_each_kind(verdict: Invalid) -> Invalid:
-    firsts = {(one.kind, one.symptom): one for one in sorted(verdict.anomalies, key=by_time)[::-1]}
-    return Invalid(anomalies=tuple(firsts.values()))
 
 
 def _effective(done: JudgedRun) -> tuple[str, ...]:

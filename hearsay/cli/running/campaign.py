@@ -2,58 +2,52 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import timedelta
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self, assert_never
+from typing import TYPE_CHECKING, Any, Final, Literal, Self
 
 import msgspec
 from msgspec.structs import replace
 from rich.console import Console
 from rich.progress import (
     BarColumn,
-    MofNCompleteColumn,
     Progress,
-    TaskID,
     TextColumn,
-    TimeElapsedColumn,
 )
 
 from hearsay.base import files
 from hearsay.base.errors import BadInput, BadOption, ExitCode, HearsayError
 from hearsay.base.files import writing
+from hearsay.base.loading import names_code
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign import wording
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
 from hearsay.campaign.for_ci import junit, junit_of_error, markdown, markdown_of_error
-from hearsay.campaign.groups import write_tests
+from hearsay.campaign.groups import signature_of, write_tests
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.records import (
-    CODES,
     KNOWN,
-    TOLERATED,
     CampaignDirectory,
     CampaignRecord,
-    Canary,
     Ran,
-    RanAgain,
     Record,
-    Shrunk,
 )
 from hearsay.campaign.spec import Spec, first_seed, read_spec, spec_for
-from hearsay.campaign.summary import Coverage, Ending, FailureGroup, Summary, planned, summarize
-from hearsay.campaign.task import Task
+from hearsay.campaign.summary import Coverage, Ending, FailureGroup, Summary, summarize
 from hearsay.campaign.work import LocalWorkers
 from hearsay.cli.failures import interrupted_once
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.cli.terminal import Terminal, screen_width
+from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
-from hearsay.report.text import COLOURS, SCREEN_ROWS
-from hearsay.report.wording import in_rows, rows_of
+from hearsay.report.text import COLOURS
+from hearsay.runs.system_table import SYSTEMS
 from hearsay.web.campaign_page import page
 
 if TYPE_CHECKING:
@@ -61,8 +55,8 @@ if TYPE_CHECKING:
 
 SECONDS: Final = 300.0
 """The default time limit of a campaign without a file."""
-SHOWN_MAX: Final = 20
-"""At most this many failures are printed as they happen; the page has them all."""
+PROGRESS_S: Final = 60.0
+"""Without a terminal, a line of progress is printed after this many seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +70,8 @@ class CampaignOptions:
     scheduler: str | None = None
     dask: bool = False
     seconds: float | None = None
+    known: Path | None = None
+    keep: Literal["failures", "all"] | None = None
     junit: Path | None = None
     markdown: Path | None = None
 
@@ -91,16 +87,17 @@ class CampaignOptions:
         for flag, path in (("--junit", self.junit), ("--markdown", self.markdown)):
             if path is not None and path.is_dir():
                 raise BadOption(flag, f"{path} is a directory; name a file")
-        given = list(self.given)
-        if self.file is not None and given:
-            flag = given[0].replace("_", "-")
-            raise BadOption(
-                f"--{flag}", "cannot be combined with a campaign file; set it in that file"
-            )
-        if self.file is None and not given and self.seconds is None:
-            raise BadInput(
-                "name a system, as in 'hearsay campaign --system etcd', or a campaign file"
-            )
+        if self.file is None and not self.given and self.seconds is None:
+            raise BadInput("name a system, as in 'hearsay campaign etcd', or a campaign file")
+
+    def with_system(self) -> Self:
+        """Return these options, with the argument moved to ``--system`` if it names a system."""
+        name = str(self.file or "")
+        if name.endswith(".toml") or not (names_code(name) or name in SYSTEMS):
+            return self
+        if "system" in self.given:
+            raise BadOption("--system", f"the argument {name} names a system, too; give only one")
+        return dataclasses.replace(self, file=None, typed={**self.typed, "system": name})
 
 
 def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
@@ -108,13 +105,15 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
 
     SIGINT and SIGTERM end it with a summary of what was done; ``--resume`` goes on from there.
     """
+    chosen = chosen.with_system()
     chosen.check()
     console = Terminal()
     try:
         if chosen.file is None:
             spec, text = spec_for(chosen.given, chosen.seconds or SECONDS)
         else:
-            spec, text = read_spec(chosen.file)
+            spec, text = read_spec(chosen.file, chosen.given)
+        spec = replace(spec, known=str(chosen.known or spec.known))
         summary, directory = conduct_campaign(chosen, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
@@ -132,13 +131,17 @@ def conduct_campaign(
     chosen: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
 ) -> tuple[Summary, CampaignDirectory]:
     """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``."""
-    directory, record = open_campaign(store, chosen.file, spec, text, resume=chosen.resume)
+    directory, record = open_campaign(
+        store, chosen.file, spec, text, resume=chosen.resume, seed=chosen.given.get("seed")
+    )
     if chosen.resume and not directory.records.exists():
         console.print("No interrupted campaign with these files and this code has any results.")
-    if chosen.seconds is not None:
-        budget = replace(record.spec.budget, seconds=chosen.seconds)
-        record = replace(record, spec=replace(record.spec, budget=budget))
-    screen = _Screen(console)
+    # These two may differ from the interrupted campaign's.
+    budget = replace(record.spec.budget, seconds=chosen.seconds or record.spec.budget.seconds)
+    record = replace(
+        record, spec=replace(record.spec, budget=budget, keep=chosen.keep or spec.keep)
+    )
+    screen = Screen(console)
     place = WorkerSettings(
         store=str(store.resolve()),
         campaign=directory.name,
@@ -150,7 +153,7 @@ def conduct_campaign(
     with directory, interrupted_once():
         with _workers(chosen, record, place, screen.refresh) as workers:
             conductor = Conductor(directory, record, workers, screen)
-            screen.show(conductor, directory, record)
+            screen.show(conductor, directory.name, first_seed(record.spec, record.first_fresh))
             try:
                 with screen:
                     ending = conductor.conduct()
@@ -222,55 +225,50 @@ def _conclude(
     )
     directory.write(directory.markdown, markdown(summary).encode())
     directory.write(directory.page, page(summary).encode("utf-8", "xmlcharrefreplace"))
-    cases = junit(summary, planned(conductor.tasks, conductor.findings), conductor.findings)
+    cases = junit(summary, conductor.tasks, conductor.findings)
     directory.write(directory.junit, cases)
     plain = msgspec.json.format(msgspec.json.encode(summary), indent=2)
     directory.write(directory.summary, plain + b"\n")
     return summary
 
 
-class _Screen:
-    """The progress of a campaign: a bar on a terminal, else a line for each tenth of the runs.
+class Screen:
+    """The progress of a campaign: a bar on a terminal, and a line a minute elsewhere.
 
-    The first failures are printed as they happen.
+    The first failure of each group is named at once; the summary explains it.
     """
 
     def __init__(self, console: Console) -> None:
         self._console = console
         self._bar = Progress(
-            TextColumn("{task.description}", markup=False),
             BarColumn(),
-            MofNCompleteColumn(),
-            TextColumn("{task.fields[counts]}", markup=False),
-            TimeElapsedColumn(),
+            TextColumn("{task.description}", markup=False),
             console=console,
             transient=True,
             # Workers are forked while the bar is shown, and a fork is unsafe if there are threads.
             auto_refresh=False,
             disable=not console.is_terminal,
         )
-        self._task: TaskID | None = None
-        self._tasks: Sequence[Task] = ()
-        self._limit: float | None = None
-        """The seconds of a campaign that makes runs until its time is up."""
+        self._task = self._bar.add_task("")
         self._conductor: Conductor | None = None
+        self._doing, self._done, self._total = "", 0, 0
         self._counts: Counter[str] = Counter()
+        self._signatures: set[str] = set()
+        self._printed_at = 0.0
 
-    def show(
-        self, conductor: Conductor, directory: CampaignDirectory, record: CampaignRecord
-    ) -> None:
+    def show(self, conductor: Conductor, name: str, seed: int | None) -> None:
         """Print the name and size of the campaign, and how much of it was done before."""
-        self._conductor, self._tasks = conductor, conductor.tasks
-        before = conductor.findings.ran
+        self._conductor, self._printed_at = conductor, conductor.seconds
+        before, limit = conductor.findings.ran, conductor.spec.budget.seconds
         self._counts.update(ran.verdict for ran in before.values())
-        goes_on = f", {len(before):,} of them made before the interruption" if before else ""
-        size = format_count(len(self._tasks), "run")
-        if record.choices:
-            seed = first_seed(record.spec.matrix[record.choices[0].matrix], record.first_fresh)
-            self._limit = record.spec.budget.seconds
-            size = size if self._limit is None else f"runs for {self._limit:g} s"
-            size += f", from seed {seed}"
-        self._console.print(f"campaign {directory.name}: {size}{goes_on}")
+        size = (
+            format_count(len(conductor.tasks), "run") if limit is None else f"up to {_clock(limit)}"
+        )
+        seeds = "" if seed is None else f", from seed {seed}"
+        goes_on = (
+            f"; {format_count(len(before), 'run')} made before the interruption" if before else ""
+        )
+        self._console.print(f"campaign {name}: {size}{seeds}{goes_on}")
 
     def __enter__(self) -> Self:
         self._bar.start()
@@ -280,83 +278,66 @@ class _Screen:
         self._bar.stop()
 
     def refresh(self) -> None:
-        if self._limit is not None and self._task is not None and self._conductor is not None:
-            self._bar.update(self._task, total=self._limit, completed=self._conductor.seconds)
-        self._bar.refresh()
+        """Show the progress by time, or by runs if there is no time limit."""
+        assert self._conductor is not None
+        seconds, limit = self._conductor.seconds, self._conductor.spec.budget.seconds
+        if limit is None:
+            done, total = float(self._done), float(self._total)
+            stage = f"{_clock(seconds)}, {self._doing}, {self._done:,} of {self._total:,} done"
+        else:
+            done, total = seconds, limit
+            stage = f"{_clock(seconds)} of {_clock(limit)}, {self._doing}"
+        said = f"{stage}: {wording.counts(self._counts)}"
+        self._bar.update(self._task, description=said, completed=done, total=total, refresh=True)
+        if not self._console.is_terminal and seconds >= self._printed_at + PROGRESS_S:
+            self._printed_at = seconds - seconds % PROGRESS_S
+            self._console.print(said)
 
     def began(self, doing: str, total: int) -> None:
-        if self._task is not None:
-            self._bar.remove_task(self._task)
-        self._task = self._bar.add_task(doing, total=total, counts="")
+        self._doing, self._done, self._total = doing, 0, total
 
     def saw(self, record: Record) -> None:
-        match record:
-            case Ran():
-                self._counts[record.verdict] += 1
-                if record.has_failed:
-                    self._say_failure(record)
-            case Canary() | RanAgain() | Shrunk():
-                pass
-            case _:
-                assert_never(record)
-        said = ", ".join(f"{count:,} {verdict}" for verdict, count in self._counts.items())
-        if self._task is not None:
-            self._bar.update(self._task, advance=1, counts=said)
-        done, total = sum(self._counts.values()), len(self._tasks)
-        if self._console.is_terminal or not isinstance(record, Ran):
+        assert self._conductor is not None
+        self._done += 1
+        if not isinstance(record, Ran):
             return
-        if self._limit is not None:
-            if done % 5 == 0:
-                self._console.print(f"{record.at:.0f} s  {done:,} runs: {said}", style="dim")
-        elif done % max(1, total // 10) == 0:
-            self._console.print(f"{done:,} of {format_count(total, 'run')}: {said}", style="dim")
+        self._counts[record.verdict] += 1
+        is_new = record.has_failed and signature_of(record) not in self._signatures
+        if is_new and not self._conductor.is_stuck:
+            self._signatures.add(signature_of(record))
+            title = self._conductor.tasks[record.task].title
+            style = COLOURS.get(record.verdict, "magenta")
+            self._console.print(f"{_clock(record.at)} {record.verdict}: {title}", style=style)
 
-    def _say_failure(self, ran: Ran) -> None:
-        failing = sum(
-            self._counts[verdict] for verdict in (*CODES, TOLERATED) if verdict != "valid"
-        )
-        if failing > SHOWN_MAX or (self._conductor is not None and self._conductor.is_stuck):
-            return
-        self._console.print(
-            f"{ran.at:.0f} s  {self._tasks[ran.task].title}: {ran.sentence}",
-            style=COLOURS.get(ran.verdict, "magenta"),
-        )
-        if failing == SHOWN_MAX:
-            self._console.print("... the campaign's page will list further failures", style="dim")
+
+def _clock(seconds: float) -> str:
+    return str(timedelta(seconds=int(seconds)))
 
 
 def say_summary(console: Console, summary: Summary, store: Path) -> None:
-    """Print what a campaign has found."""
+    """Print what a campaign has tested and found; the verdict comes last."""
     warn_if_large(store, console)
-    colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
-    known = [f"known   {it.finding}, {wording.sightings(it)}: {it.reason}" for it in summary.known]
-    tested = ", ".join(f"{name} {value}" for name, value in wording.versions(summary).items())
-    is_missed = summary.canary is not None and not summary.canary.caught
-    has_tests, file = any(group.test for group in summary.groups), store / summary.page
-    last = [
-        *([(wording.self_test(summary), "yellow")] if is_missed else []),
-        (wording.counts(summary), ""),
-        (wording.headline(summary), f"bold {colour}"),
-        *([] if summary.ending is Ending.COMPLETE else [(wording.ending(summary), "yellow")]),
-        *([(f"tests   {file.with_name('tests')}", "")] if has_tests else []),
-        (f"page    {file}", ""),
-    ]
-    for line in (*chain(*map(_coverage_lines, summary.coverage)), tested):
+    for line in chain(*map(_coverage_lines, summary.coverage)):
         console.print(line, style="dim")
-    for line in known:
-        console.print(line)
+    versions = ", ".join(f"{name} {value}" for name, value in wording.versions(summary).items())
+    for title, text in {"versions": versions, **wording.tested(summary)}.items():
+        console.print(f"{title:12}{text}")
+    for known in summary.known:
+        said = f"{wording.known_failure(known)}, {wording.sightings(known)}: {known.reason}"
+        console.print(f"{'known':12}{said}")
     for line in wording.warnings(summary):
         console.print(line, style="yellow")
-    groups = [_group_lines(group) for group in summary.groups]
-    if console.is_terminal:
-        width = screen_width(console)
-        groups = fit_groups(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
-    for title, *lines in groups:
-        console.print(title, style="bold")
-        for line in lines:
-            console.print(line)
-    for line, colour in last:
-        console.print(line, style=colour)
+    for group in summary.groups:
+        console.print(f"\n{group.members[0].sentence}", style="bold")
+        console.print("\n".join(_group_lines(group, store)))
+    console.print()
+    if summary.canary is not None and not summary.canary.caught:
+        console.print(wording.self_test(summary), style="yellow")
+    colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
+    console.print(wording.headline(summary), style=f"bold {colour}")
+    if summary.ending is not Ending.COMPLETE:
+        console.print(wording.ending(summary), style="yellow")
+    console.print(f"page    {store / summary.page}")
 
 
 def _coverage_lines(coverage: Coverage) -> Iterator[str]:
@@ -369,23 +350,18 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
         yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())
 
 
-def _group_lines(group: FailureGroup) -> list[str]:
-    """Return the lines for a failure group: title, verdict, shrunk steps or proof, and command."""
-    again = wording.repetitions(group)
+def _group_lines(group: FailureGroup, store: Path) -> Iterator[str]:
+    """Yield the lines below a failure's headline: its proof, its files and its command."""
     first = group.members[0]
-    sentences = (first.sentence, *(group.story or group.evidence), f"repeat  {first.command}")
-    return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in sentences)]
-
-
-def fit_groups(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
-    """Cut ``groups`` (from ``_group_lines``) to fit in ``rows_max`` terminal rows.
-
-    First drop the lines that describe each group's shrunk run, then drop whole groups from the end.
-    """
-    short = [[title, in_rows(said, 2, width), command] for title, said, *_, command in groups]
-    shown, count = groups, len(groups)
-    while count >= 0 and rows_of(chain(*shown), width) > rows_max:
-        left_out = len(groups) - count
-        rest = [[f"... and {left_out:,} more; the page lists all"]] if left_out else []
-        shown, count = [*short[:count], *rest], count - 1
-    return shown
+    yield from group.evidence
+    # Without a violation, the signature would only repeat the headline.
+    signature = f", as {group.signature}" if group.verdict == "invalid" else ""
+    yield f"seen    in {format_count(group.size, 'run')}{signature}{wording.repetitions(group)}"
+    if first.run:
+        yield f"report  {store / first.run / 'report.html'}"
+    if group.shrunk_run:
+        faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
+        yield f"shrunk  {store / group.shrunk_run / 'report.html'} (faults: {faults})"
+    if group.test:
+        yield f"test    {store / group.test}"
+    yield f"repeat  {first.command}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import typer
 
@@ -119,7 +119,10 @@ def campaign(
     options: dict[str, Any],
     *,
     file: Annotated[
-        Path | None, typer.Argument(help="Campaign file (see 'hearsay docs campaigns').")
+        Path | None,
+        typer.Argument(
+            help="Campaign file (see 'hearsay docs campaigns'), or a system as for --system."
+        ),
     ] = None,
     jobs: Annotated[
         int,
@@ -152,6 +155,21 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
+    known: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            help="Report the failures that this file lists, but do not fail for them.",
+            rich_help_panel=CAMPAIGN,
+        ),
+    ] = None,
+    keep: Annotated[
+        Literal["failures", "all"] | None,
+        typer.Option(
+            help="Runs that stay in the store. [default: the file's, or failures]",
+            rich_help_panel=CAMPAIGN,
+        ),
+    ] = None,
     resume: Annotated[
         bool,
         typer.Option(
@@ -178,8 +196,8 @@ def campaign(
 ) -> None:
     """Search for bugs in many runs, random or described in a file.
 
-    Without a file, each run has another mix of workload, faults, time-outs, rate, size and settings
-    of the --system; an option that you give stays as it is. Failures are grouped by signature and
+    Without a campaign file, each run has another mix of workload, faults, time-outs, rate, size and
+    settings. An option that you give holds in all runs, also with a file. Failures are grouped and
     shrunk, and one HTML report shows them all. Interrupted? Repeat the command with --resume.
     """
     from hearsay.cli.running.campaign import CampaignOptions, run_campaign
@@ -191,6 +209,8 @@ def campaign(
         scheduler=scheduler,
         dask=dask,
         seconds=budget,
+        known=known,
+        keep=keep,
         resume=resume,
         junit=junit,
         markdown=markdown,

@@ -166,9 +166,9 @@ def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
     assert len(numbers(workers.did)) == 8
 
 
-def test_the_shortest_night_still_injects_faults(file: Path) -> None:
+def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
     system = ROOT / "docs" / "store" / "system.py"
-    matrix = f'world = "live"\nsystem = "{system}"\ndraw = true\nseeds = "1..9"'
+    matrix = f'world = "live"\nsystem = "{system}"\nrandomize = true\nseeds = "1..9"'
     file.write_text(f"[budget]\nseconds = 5\n[[matrix]]\n{matrix}")
     directory, record = opened(file)
     workers = PretendingWorkers()
@@ -274,3 +274,19 @@ def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
     error = ran(0, "environment", sentence=f"n0 was not ready; see {failed.path}/server.log")
     assert sweep(tmp_path, "nightly/1", findings(error)) == 0
     assert sweep(tmp_path, "nightly/1", findings()) == 1
+
+
+@pytest.mark.parametrize(
+    ("seeds", "ending", "runs"),
+    [("{fresh = 9}", Ending.COMPLETE, 1), ('"1..9"', Ending.BUDGET_SPENT, 9)],
+)
+def test_only_the_first_of_the_fresh_seeds_must_fit_into_the_time(
+    file: Path, seeds: str, ending: Ending, runs: int
+) -> None:
+    file.write_text(f'[budget]\nseconds = 500\n[[matrix]]\nworld = "simulated"\nseeds = {seeds}')
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(ran(0), at=500.0))
+        conductor = Conductor(directory, record, PretendingWorkers(), Nobody())
+        assert conductor.conduct() is ending
+    assert len(planned(conductor.tasks, conductor.findings)) == runs

@@ -16,9 +16,9 @@ import pytest
 from tests.commands import hearsay
 from tests.hearsay.cli.running.test_campaign import (
     SIMULATED,
+    after_runs,
     check_complete,
     started,
-    when,
     written,
 )
 from tests.hearsay.runs.searching import search_runs
@@ -105,9 +105,10 @@ def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
         "campaign", file, "--scheduler", cluster.address, "--store", tmp_path / "runs"
     )
     victim = cluster.workers[0]
-    said = when(
+    said = after_runs(
+        2,
         process,
-        lambda line: line.startswith("2 of "),
+        tmp_path,
         lambda: victim.send_signal(signal.SIGKILL),
     )
     assert victim.wait(10) == -signal.SIGKILL

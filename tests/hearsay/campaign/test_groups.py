@@ -28,9 +28,9 @@ def test_one_signature_is_one_group_whatever_faults_shrinking_kept() -> None:
         assert shown(*found, *shrinkings) == [("raft: two leaders", [1, 2, 0])]
 
 
-def test_a_drawn_run_that_is_inconclusive_is_reported() -> None:
+def test_a_random_run_that_is_inconclusive_is_reported() -> None:
     hung = ran(0, "inconclusive (tolerated)", cause="nothing to check")
-    assert shown(hung, ran(1, "no-effect")) == [("disturbed: nothing to check", [0])]
+    assert shown(hung, ran(1, "no-effect")) == [(f"{hung.verdict}: nothing to check", [0])]
 
 
 def test_proven_failures_come_before_what_is_unknown() -> None:

@@ -156,7 +156,7 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
     own = "class Own(Store):\n    @fault\n    def evict_all(self, node): ...\nsystem = Own()\n"
     store = (ROOT / "docs" / "store" / "system.py").read_text()
     (tmp_path / "own.py").write_text(f"{store}\nfrom hearsay import fault\n{own}")
-    matrix = 'world = "live"\nsystem = "own.py"\ndraw = true\nseeds = "1"\nfaults = "kill"'
+    matrix = 'world = "live"\nsystem = "own.py"\nrandomize = true\nseeds = "1"\nfaults = "kill"'
     (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
     entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
     (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))

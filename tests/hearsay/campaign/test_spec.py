@@ -199,3 +199,31 @@ def test_damage_is_random_only_for_a_system_that_tolerates_it(tmp_path: Path) ->
     assert tasks(tmp_path, text.format("gossip-raft"))
     with pytest.raises(BadInput, match="tolerates_damage=True"):
         tasks(tmp_path, text.format("etcd"))
+
+
+def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
+    (file := tmp_path / "small.toml").write_text(
+        '[[matrix]]\nworld = "simulated"\nworkloads = ["set", "bank"]\nseeds = "1..2"\n'
+        '[[matrix]]\nworld = "live"\nnodes = [1, 3]\nseeds = {fresh = 1}\n'
+        'options = {clients = "roaming", retries = "none"}\n'
+    )
+    typed = {"workload": "append", "nodes": 5, "option": ["retries=exactly-once"], "seed": 7}
+    spec, text = read_spec(file, typed)
+    tasks = tasks_of(spec, 7)
+    assert [(it.live, it.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
+    assert {(it.given["workload"], it.given["nodes"]) for it in tasks} == {("append", 5)}
+    assert tasks[2].given["workload_options"] == {"clients": "roaming", "retries": "exactly-once"}
+    assert text != read_spec(file)[1], "a campaign with other options is not resumed"
+
+
+@pytest.mark.parametrize(
+    ("text", "new"),
+    [
+        ("unharmed_percent = 1\n[[matrix]]", "no_effect_percent"),
+        ("[[matrix]]\ndraw = true", "randomize"),
+    ],
+)
+def test_a_renamed_field_is_refused_with_its_new_name(tmp_path: Path, text: str, new: str) -> None:
+    (file := tmp_path / "old.toml").write_text(f'{text}\nworld = "live"\nseeds = "1"\n')
+    with pytest.raises(BadInput, match=f"is now '{new}'"):
+        read_spec(file)

@@ -95,7 +95,9 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
     assert sentence(made) == f"Nothing wrong was found in 41 runs; no fault took effect in {said}"
     assert said in page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
-    assert (len(cases.findall(".//skipped")), cases.findall(".//error")) == (len(spared), [])
+    assert len(cases.findall(".//skipped")) == len(spared)
+    errors = [case.attrib["classname"] for case in cases.findall(".//error/..")]
+    assert errors == (["campaign"] if code else [])
 
 
 def test_without_a_canary_none_is_missed() -> None:
@@ -195,22 +197,21 @@ def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
     assert "<script>" in failure.attrib["message"]
 
 
-def test_junit_counts_each_task_once_and_passes_only_what_is_valid() -> None:
+def test_junit_counts_each_run_that_was_made_and_passes_only_what_is_valid() -> None:
     tasks = [task(number, live=number == 1) for number in range(5)]
     known = findings(ran(0), failing(1), ran(2, "inconclusive"), ran(3, "environment"))
     suite = ET.fromstring(junit(summary(), tasks, known))[0]  # noqa: S314  Hearsay wrote this XML.
     assert {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")} == {
-        "tests": "5",
+        "tests": "4",
         "failures": "1",
         "errors": "2",
-        "skipped": "1",
+        "skipped": "0",
     }
     assert [[child.tag for child in case] for case in suite.iter("testcase")] == [
         [],
         ["failure"],
         ["error"],
         ["error"],
-        ["skipped"],
     ]
     assert suite.findall("testcase")[1].attrib["classname"] == "live.register"
 
@@ -252,6 +253,22 @@ def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
     assert places == sorted(places)
     cases = junit(made, [task(1)], findings(LISTED))
     assert b'<skipped message="known failure (raft: lost write): bug 12"' in cases
+
+
+def test_every_form_shows_the_conditions_of_a_known_failure() -> None:
+    entry = replace(ENTRIES[0], nodes=1, set={"sync": False})
+    made = summary(LISTED, entries=(entry,))
+    for said in (page(made), markdown(made), junit(made, [task(1)], findings(LISTED)).decode()):
+        assert "raft: lost write if nodes = 1, set.sync = false" in said
+
+
+@pytest.mark.parametrize("render", [page, markdown])
+def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary], str]) -> None:
+    first = replace(ran(0, faults=("kill",)), checked=("bank",), invariants=("log matching",))
+    said = render(summary(first, ran(1, faults=("kill", "pause"))))
+    for tested in ("kill (2 runs), pause (1 run)", "bank (1 run)", "log matching"):
+        assert tested in said
+    assert "invariants" not in render(summary(ran(0))).lower()
 
 
 def test_an_entry_without_a_signature_earns_a_warning_that_names_what_it_matched() -> None:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.cli.running.campaign import fit_groups
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from tests.commands import hearsay_here
@@ -43,14 +42,3 @@ def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
         done = hearsay_here(verb, "latest", "--store", store)
         _, _, words = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
         assert shlex.split(words.partition("\n")[0]) == [str(run.path)], done
-
-
-def test_a_campaign_drops_steps_first_and_then_groups() -> None:
-    group = ["title", "what happened", "step 1", "step 2", "repeat"]
-    short = ["title", "what happened", "repeat"]
-    assert fit_groups([group] * 2, WIDTH, 10) == [group] * 2
-    assert fit_groups([group] * 3, WIDTH, 10) == [short] * 3
-    assert fit_groups([group] * 5, WIDTH, 10) == [
-        *[short] * 3,
-        ["... and 2 more; the page lists all"],
-    ]

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import io
 import json
+import re
 import signal
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 from xml.etree import ElementTree as ET
 
 import pytest
+from rich.console import Console
 
+from hearsay.campaign.records import Findings, Ran
+from hearsay.cli.running.campaign import CampaignOptions, Screen
+from hearsay.cli.terminal import Terminal
 from hearsay.runs.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here
 from tests.hearsay.runs.searching import search_runs
-from tests.processes import ROOT
+from tests.processes import ROOT, eventually
 
 SIMULATED = """\
 [budget]
@@ -54,23 +61,19 @@ def result(tmp_path: Path) -> dict[str, object]:
     return found
 
 
-def when(
-    process: subprocess.Popen[str], condition: Callable[[str], bool], do: Callable[[], None]
+def after_runs(
+    count: int, process: subprocess.Popen[str], tmp_path: Path, do: Callable[[], None]
 ) -> str:
-    """Call ``do`` at the first output line of ``process`` that meets ``condition``.
+    """Call ``do`` when the campaign has recorded ``count`` runs; return its output at its end."""
 
-    Return the whole output once the process has ended.
-    """
-    assert process.stdout is not None
-    said, done = "", False
+    def recorded() -> int:
+        files = tmp_path.glob("runs/campaigns/small/*/records.jsonl")
+        return sum(file.read_text().count('"Ran"') for file in files)
+
     with process:
-        for line in process.stdout:
-            said += line
-            if not done and condition(line):
-                do()
-                done = True
-    assert done, said
-    return said
+        eventually(lambda: recorded() >= count)
+        do()
+        return process.communicate()[0]
 
 
 def started(*arguments: str | Path) -> subprocess.Popen[str]:
@@ -81,10 +84,6 @@ def started(*arguments: str | Path) -> subprocess.Popen[str]:
         stderr=subprocess.STDOUT,
         text=True,
     )
-
-
-def third_is_done(line: str) -> bool:
-    return line.startswith("3 of ")
 
 
 def check_complete(tmp_path: Path) -> None:
@@ -115,7 +114,7 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
     process = started(*arguments)
-    said = when(process, third_is_done, lambda: process.send_signal(sent))
+    said = after_runs(3, process, tmp_path, lambda: process.send_signal(sent))
     if sent is signal.SIGKILL:
         assert process.returncode == -signal.SIGKILL
     else:
@@ -124,7 +123,7 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
         assert result(tmp_path)["ending"] == "interrupted"
     done = hearsay(*arguments, "--resume")
     assert done.returncode == 1, done
-    assert "of them made before the interruption" in done.stdout
+    assert " runs made before the interruption" in done.stdout
     check_complete(tmp_path)
 
 
@@ -133,7 +132,7 @@ def test_the_same_command_begins_anew_since_the_system_may_have_changed(tmp_path
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
     process = started(*arguments)
-    when(process, third_is_done, process.kill)
+    after_runs(3, process, tmp_path, process.kill)
     assert "before the interruption" not in hearsay(*arguments).stdout
     assert len(list((tmp_path / "runs" / "campaigns" / "small").iterdir())) == 2
 
@@ -203,6 +202,10 @@ def test_a_wrong_file_or_option_exits_2_and_leaves_nothing(tmp_path: Path) -> No
         ((tmp_path / "none.toml",), "none.toml: No such file"),
         ((ROOT / "campaigns" / "smoke.toml", "--jobs", "-1"), "--jobs"),
         ((ROOT / "campaigns" / "smoke.toml", "--budget", "0"), "--budget"),
+        ((ROOT / "campaigns" / "smoke.toml", "--faults", "plague"), "hearsay: --faults: "),
+        ((ROOT / "campaigns" / "smoke.toml", "--system", "etcd"), "hearsay: --system: simulated"),
+        ((ROOT / "campaigns" / "smoke.toml", "--known", "none.toml"), "none.toml: No such file"),
+        (("a.py", "--system", "b.py"), "the argument a.py names a system, too"),
         ((ROOT / "campaigns" / "smoke.toml", "--dask", "--scheduler", "tcp://x"), "one of them"),
     ):
         done = hearsay_here("campaign", *arguments, "--store", tmp_path / "runs")
@@ -224,3 +227,74 @@ def test_ci_is_told_why_a_campaign_could_not_run(tmp_path: Path) -> None:
     for said in (done.stderr, step.read_text(), cases.read_text()):
         assert "known.toml:3: known[1].reason: is empty" in said
     assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.parametrize("system", ["store.py", "store.py:other", "etcd"])
+def test_the_argument_may_name_a_system(system: str) -> None:
+    chosen = CampaignOptions(typed={"system": None}, jobs=0, resume=False, file=Path(system))
+    assert (chosen.with_system().file, chosen.with_system().given) == (None, {"system": system})
+
+
+@pytest.mark.deep
+def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> None:
+    text = '[budget]\ngroups = 0\n[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
+    arguments = (
+        *("campaign", written(tmp_path, text), "--store", tmp_path / "runs", "--seed", "0"),
+        *("--workload", "register", "--faults", "partition", "--time", "10"),
+    )
+    failed = hearsay(*arguments, "--bug", "stale-read")
+    assert failed.returncode == 1, failed
+    signature = "linearizable: nonlinearizable: stale-read"
+    for fact in (
+        "Invalid: Stale read",
+        signature,
+        "Diagnosis",
+        " invalid: simulated",
+        "seeds 0..0",
+    ):
+        assert failed.stdout.count(fact) == 1, fact
+    assert "…" not in failed.stdout
+
+    known = tmp_path / "known.toml"
+    known.write_text(f'[[known]]\nsignature = "{signature}"\nreason = "x"\nfaults = ["partition"]')
+    excused = hearsay(*arguments, "--bug", "stale-read", "--known", known)
+    assert excused.returncode == 0, excused
+    assert f'{signature} if faults = ["partition"], seen in 2 runs' in excused.stdout
+
+    valid = hearsay(*arguments, "--keep", "all")
+    assert [run.verdict for run in search_runs(tmp_path / "runs")].count("valid") == 2
+    for tested in ("faults      partition:", "linearizable (2 runs)", "log matching"):
+        assert tested in valid.stdout
+    assert "vacuity" not in valid.stdout
+
+
+@pytest.mark.parametrize(
+    ("limit", "lines"),
+    [
+        (600, [f"0:0{n} of 0:10:00, running: 1 valid" for n in ("1:01", "2:00")]),
+        (None, [f"0:0{n}, running, 1 of 9 done: 1 valid" for n in ("1:01", "2:00")]),
+    ],
+)
+def test_progress_is_a_line_a_minute_even_if_no_run_ends(
+    limit: int | None, lines: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    conductor = Mock(seconds=0, tasks=(), findings=Findings())
+    conductor.spec.budget.seconds = limit
+    screen = Screen(Terminal())
+    screen.show(conductor, "small/1", None)
+    screen.began("running", 9)
+    screen.saw(Mock(Ran, verdict="valid", has_failed=False))
+    for conductor.seconds in (1, 59, 61, 62, 119, 120):
+        screen.refresh()
+    assert capsys.readouterr().out.splitlines()[1:] == lines
+
+
+def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
+    conductor = Mock(seconds=90, tasks=(), findings=Findings())
+    conductor.spec.budget.seconds = 180
+    console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
+    with Screen(console) as screen:
+        screen.show(conductor, "small/1", None)
+        screen.refresh()
+    assert "0:01:30 of 0:03:00" in shown.getvalue()
+    assert max(map(len, re.findall("━+", shown.getvalue()))) == 20, "half of the bar"

@@ -44,7 +44,7 @@ def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
     try:
         assert ": 100,000 runs" in process.stdout.readline()
         first = process.stdout.readline()
-        assert ": Invalid: " in first, "a seed that fails is told of at once"
+        assert " invalid: simulated " in first, "a seed that fails is told of at once"
         process.send_signal(signal.SIGINT)
         process.send_signal(signal.SIGINT)
         said = process.stdout.read()
@@ -52,7 +52,7 @@ def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
     finally:
         process.kill()
         process.communicate()
-    assert re.search(r"\d of 100,000 runs: ", said)
+    assert re.search(r"\d simulated in .* invalid", said)
     assert "Interrupted with " in said
 
 
@@ -67,8 +67,8 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     runs = list(RunStore(tmp_path).runs())
     assert 1 <= len(runs) < 99999
     assert all(run.verdict.exists() for run in runs)
-    assert f"{len(runs)} of 100,000 runs: " in done.stdout
-    assert "(the rule: " in done.stdout, "the proof of the first failure is shown"
+    assert f" {len(runs)} simulated in " in done.stdout
+    assert "Rule broken" in done.stdout, "the proof of the first failure is shown"
     assert "Enough runs have failed; 99,99" in done.stdout
 
 
