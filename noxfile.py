@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -40,26 +41,70 @@ PROPERTIES = (
     "tests/workloads",
     "tests/hearsay/test_every_workload.py",
 )
-"""The tests, most of them property-based, that the session ``nightly`` runs with new examples."""
-DRAWING = ("-m", "hypothesis and not live")
+"""The tests, most of them property-based, that the session ``soak`` runs with new examples."""
+RANDOMIZED = ("-m", "hypothesis and not live")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
-PURE = (
-    "tests/tidy",
-    "tests/checker",
-    "tests/histories",
-    "tests/nemesis",
-    "tests/system_under_test/gossip_raft/core",
-    "tests/system_under_test/gossip_raft/mutants",
-    "tests/system_under_test/gossip_raft/simulation",
-    "tests/directed",
-    "tests/zoo/test_catalogue.py",
-    "tests/zoo/test_directed.py",
-)
-NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
-"""Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
+SOAK: dict[str, list[tuple[str, ...]]] = {
+    "properties": [(*PYTEST, *RANDOMIZED, "--histories", "1000", *PROPERTIES)],
+    # Compare every model's checker with brute force; then no run of a correct cluster may fail.
+    "definition": [
+        (
+            *PYTEST,
+            "--histories",
+            "100000",
+            "tests/checker/linearizability/test_many_small_histories.py",
+        ),
+        (*PYTEST, "--histories", "4000", "-rP", "tests/hearsay/test_every_workload.py"),
+    ],
+    "differential": [(PYTHON, "-m", "tests.checker.transactions.differential")],
+    "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
+}
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
-"""Debian packages that the tests need, for the small programs that suffer faults in them."""
+"""Debian packages that the tests need, for the small programs that they inject faults into."""
 TYPED = ("hearsay", "benchmarks", "examples")
+
+
+@nox.session
+def partitions(session: nox.Session) -> None:
+    """Test the built-in Raft cluster under network partitions (90 s)."""
+    _campaign(session)
+
+
+@nox.session
+def crashes(session: nox.Session) -> None:
+    """Test it with nodes that are killed, paused or lose power (90 s)."""
+    _campaign(session)
+
+
+@nox.session
+def clocks(session: nox.Session) -> None:
+    """Test it with clocks that jump or run at the wrong rate (90 s)."""
+    _campaign(session)
+
+
+@nox.session
+def disks(session: nox.Session) -> None:
+    """Test it with disks that are full, slow, failing or damaged (90 s)."""
+    _campaign(session)
+
+
+@nox.session
+def nightly(session: nox.Session) -> None:
+    """Test it with all faults and all workloads (1 h)."""
+    _campaign(session)
+
+
+def _campaign(session: nox.Session) -> None:
+    """Run the campaign file that has the session's name; arguments go to ``hearsay campaign``."""
+    command = (HEARSAY, "campaign", f"campaigns/{session.name}.toml", *session.posargs)
+    # After a signal, session.run() would give the campaign no time to write its summary.
+    with subprocess.Popen(command) as campaign:  # noqa: S603  The user's own arguments.
+        numbers = (signal.SIGINT, signal.SIGTERM)
+        before = {it: signal.signal(it, lambda *_: campaign.terminate()) for it in numbers}
+    for number, handler in before.items():
+        signal.signal(number, handler)
+    if campaign.returncode:
+        sys.exit(campaign.returncode)  # nox would turn every exit code into 1.
 
 
 @nox.session
@@ -73,13 +118,6 @@ def tests(session: nox.Session) -> None:
 
 
 @nox.session
-def quick(session: nox.Session) -> None:
-    """Run the fastest tests: pure logic, without random examples."""
-    _pip_install(session, "test")
-    session.run(*PYTEST, "-m", "not live and not hypothesis", *NOT_QUICK, *PURE, *session.posargs)
-
-
-@nox.session
 def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples and on other paths."""
     _pip_install(session, "test")
@@ -88,9 +126,9 @@ def deep(session: nox.Session) -> None:
     session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
-    session.run(*PYTEST, *DRAWING, "--histories", "150", *session.posargs, env=profile)
+    session.run(*PYTEST, *RANDOMIZED, "--histories", "150", *session.posargs, env=profile)
     for side in ("low", "high"):
-        session.run(*PYTEST, *DRAWING, "--thresholds", side, "tests/checker", "tests/histories")
+        session.run(*PYTEST, *RANDOMIZED, "--thresholds", side, "tests/checker", "tests/histories")
 
 
 @nox.session
@@ -166,56 +204,9 @@ def lint(session: nox.Session) -> None:
 
 
 @nox.session
-def protos(session: nox.Session) -> None:
-    """Generate the protobuf code; ``--check`` only checks whether it is up to date."""
-    _pip_install(session, "lint")
-    session.run(PYTHON, "-m", "hearsay.protos.generate", *session.posargs)
-
-
-@nox.session
-def conformance(session: nox.Session) -> None:
-    """Check histories with known verdicts: our corpus, and a collection from other projects.
-
-    The collection is a folder with a ``run.py``, named by the first argument or by
-    HEARSAY_CONFORMANCE.  Without it, that half is skipped.
-    """
-    _pip_install(session, "test")
-    session.run(PYTHON, "-m", "pytest", "-q", "tests/histories/test_corpus.py")
-    named = [*session.posargs, os.environ.get("HEARSAY_CONFORMANCE", "")][0]
-    runner = Path(named) / "run.py"
-    if not named or not runner.is_file():
-        session.skip(
-            f"{runner} does not exist: name the folder with other projects' histories "
-            "(nox -s conformance -- FOLDER)"
-            if named
-            else "checked only our own histories: no folder of other projects' histories was named "
-            "(nox -s conformance -- FOLDER, or set $HEARSAY_CONFORMANCE)"
-        )
-    session.run(PYTHON, str(runner), "--command", f"{HEARSAY} check")
-
-
-@nox.session
-def campaign(session: nox.Session) -> None:
-    """Run a small campaign, live and simulated; arguments go to ``hearsay campaign``."""
-    session.run(HEARSAY, "campaign", *(session.posargs or ("campaigns/smoke.toml",)))
-
-
-@nox.session
-def simulate(session: nox.Session) -> None:
-    """Run a thousand seeds in virtual time; arguments go to ``hearsay simulate``."""
-    session.run(HEARSAY, "simulate", *(session.posargs or ("--seeds", "0..999")))
-
-
-@nox.session
 def zoo(session: nox.Session) -> None:
-    """Hunt every known bug; fail if a bug that is usually found is missed."""
+    """Search for every planted bug; fail if one that is usually found is missed."""
     session.run(PYTHON, "-m", "tests.zoo", *session.posargs)
-
-
-@nox.session
-def explore(session: nox.Session) -> None:
-    """Try all schedules of a small cluster; ``nox -s explore -- --help`` lists the bounds."""
-    session.run(PYTHON, "-m", "tests.explore", *session.posargs)
 
 
 @nox.session
@@ -230,19 +221,6 @@ def bench(session: nox.Session) -> None:
 
 
 @nox.session
-def nightly(session: nox.Session) -> None:
-    """Run the nightly campaign (an hour of new seeds); arguments go to ``hearsay campaign``.
-
-    The campaign writes an HTML summary. Then run property tests with new examples, and many more
-    random histories.
-    """
-    _pip_install(session, "test")
-    session.run(HEARSAY, "campaign", "campaigns/nightly.toml", *session.posargs)
-    profile = {"HYPOTHESIS_PROFILE": "nightly"}
-    session.run(*PYTEST, *DRAWING, "--histories", "1000", *PROPERTIES, env=profile)
-
-
-@nox.session
 def docs(session: nox.Session) -> None:
     """Build the documentation as pages in build/docs; arguments go to ``mkdocs build``."""
     _pip_install(session, "docs")
@@ -251,36 +229,16 @@ def docs(session: nox.Session) -> None:
 
 
 @nox.session
-def endurance(session: nox.Session) -> None:
-    """Kill and damage nodes under 16 clients for two minutes, and check that nothing is lost."""
-    _pip_install(session, "test")
-    session.run(
-        PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance", *session.posargs
-    )
+def soak(session: nox.Session) -> None:
+    """Run tests that take up to hours: properties, definition, differential or endurance.
 
-
-@nox.session
-def definition(session: nox.Session) -> None:
-    """Compare the checkers with brute force on 100,000 small histories of every model.
-
-    Then judge about 100,000 runs of correct clusters, spread over all workloads: none may be
-    invalid.
+    The first argument names one of them; by default all run.  Further arguments go to that test.
     """
+    names = session.posargs[:1] or list(SOAK)
+    if not set(names) <= SOAK.keys():
+        session.error(f"name one of {', '.join(SOAK)}")
     _pip_install(session, "test")
-    count = int([*session.posargs, "100000"][0])
-    models = "tests/checker/linearizability/test_many_small_histories.py"
-    session.run(PYTHON, "-m", "pytest", "-q", "--histories", str(count), models)
-    workloads = "tests/hearsay/test_every_workload.py"
-    each = str(count // 25)
-    session.run(PYTHON, "-m", "pytest", "-q", "-rP", "--histories", each, workloads)
-
-
-@nox.session
-def differential(session: nox.Session) -> None:
-    """Compare the transaction checker with brute force on 100,000 small histories.
-
-    There are 25,000 of each kind: lists or registers, with unique or repeated values.
-    """
-    _pip_install(session, "test")
-    count = session.posargs or ["25000"]
-    session.run(PYTHON, "-m", "tests.checker.transactions.differential", *count)
+    for name in names:
+        profile = {"HYPOTHESIS_PROFILE": "nightly"} if name == "properties" else {}
+        for command in SOAK[name]:
+            session.run(*command, *session.posargs[1:], env=profile)

@@ -1,7 +1,7 @@
 """Set how thorough tests are: ``HYPOTHESIS_PROFILE`` or ``--hypothesis-profile``.
 
 ``quick``, the default, always tries the same examples, and ``deep``, which ``nox -s deep`` uses,
-tries more of them. ``nightly``, which ``nox -s nightly`` uses, tries others each time and prints
+tries more of them. ``nightly``, which ``nox -s soak`` uses, tries others each time and prints
 how to repeat a failure.
 
 Tests whose thoroughness can be raised have the marker ``hypothesis``. Hypothesis adds it to its own

@@ -1,38 +1,108 @@
+# Test the system with Hearsay every night. How to read the result: hearsay docs ci
 name: nightly
+
 on:
   schedule:
-    - cron: "17 2 * * *"
+    - cron: "23 2 * * *" # UTC
   workflow_dispatch:
     inputs:
-      arguments:
-        description: Further arguments of hearsay campaign
-        default: ""
+      limit:
+        description: Time limit of the campaign, such as 90s or 5m; at most 2h
+        default: 1h
+
 permissions:
   contents: read
+
 jobs:
-  campaign:
+  nightly:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+
+      - name: Install Hearsay
+        # Hearsay is not on PyPI: do not replace this address by the bare name.
+        run: |
+          python -m pip install nox -c requirements.lock -e .
+
+      - name: Build your server
+        run: |
+          for file in requirements.txt; do
+            if [ -f "$file" ]; then python -m pip install -r "$file"; fi
+          done
+          # TODO: build or install your server here, if it needs that.
+
+      - name: Allow each node a host of its own
+        # Ubuntu denies users the namespaces that --network hosts needs.
+        run: |
+          sudo -n sysctl kernel.apparmor_restrict_unprivileged_userns=0 ||
+            echo "The setting is unchanged; only --network hosts may need it."
+
+      - name: Name the cache of compiled kernels
+        id: kernels
+        # Runners differ in their processors, and "generic" machine code suits all of them.
+        run: |
+          echo "NUMBA_CPU_NAME=generic" >> "$GITHUB_ENV"
+          echo "NUMBA_CACHE_DIR=$RUNNER_TEMP/kernels" >> "$GITHUB_ENV"
+          digest=$(python -c '
+          import importlib.metadata, sys
+          for name in "hearsay", "numba", "numpy":
+              print(sys.version, importlib.metadata.distribution(name).read_text("RECORD"))
+          ' | sha256sum | cut -c 1-16)
+          echo "key=hearsay-kernels-$(uname -m)-$digest" >> "$GITHUB_OUTPUT"
+
+      - uses: actions/cache/restore@v5
+        with:
+          path: ${{ runner.temp }}/kernels
+          # Each job saves under a key of its own, because it may compile more kernels.
+          key: ${{ steps.kernels.outputs.key }}-${{ github.run_id }}
+          restore-keys: ${{ steps.kernels.outputs.key }}-
+
+      - name: Run the campaign
+        env:
+          LIMIT: ${{ inputs.limit || '1h' }}
+        run: |
+          python -m nox -s nightly -- --budget "$LIMIT" \
+            --markdown "$GITHUB_STEP_SUMMARY" --junit "$RUNNER_TEMP/nightly/junit.xml"
+
+      - if: always() && steps.kernels.outcome == 'success'
+        uses: actions/cache/save@v5
+        with:
+          path: ${{ runner.temp }}/kernels
+          key: ${{ steps.kernels.outputs.key }}-${{ github.run_id }}
+
+      - name: Pack the summary, the failed runs and their shrunk tests
+        if: always()
+        # The upload would refuse colons in names, sockets and unreadable files, and follow links.
+        run: |
+          mkdir -p "$RUNNER_TEMP/nightly" runs
+          tar -czf "$RUNNER_TEMP/nightly/runs.tar.gz" --sparse --ignore-failed-read -C . runs
+
+      - if: always()
+        uses: actions/upload-artifact@v6
+        with:
+          name: nightly-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/nightly
+          retention-days: 30
+
+  # The lines above are what `hearsay init --ci` writes; only Hearsay needs the jobs below.
+  properties:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
       - run: ./setup
-      - run: |
-          read -ra arguments <<< "$ARGUMENTS"
-          .venv/bin/nox -s nightly -- --markdown "$GITHUB_STEP_SUMMARY" "${arguments[@]}"
-        env:
-          ARGUMENTS: ${{ inputs.arguments }}
-      # Upload the campaign's report and its failed runs; this campaign keeps no valid runs.
-      # The upload would refuse some names and kinds of files, so they go into an archive.
-      - if: always()
-        run: tar -czf runs.tar.gz --sparse --ignore-failed-read runs
-      - if: always()
-        uses: actions/upload-artifact@v4
-        with:
-          name: runs
-          path: runs.tar.gz
+      - run: .venv/bin/nox -s soak -- properties
+
   databases:
     runs-on: ubuntu-latest
     timeout-minutes: 90

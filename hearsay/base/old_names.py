@@ -72,7 +72,7 @@ OLD_COMMANDS: Final[Mapping[str, str]] = {
     "hearsay faults": "hearsay list faults",
     "hearsay systems": "hearsay list systems",
     "hearsay zoo": "nox -s zoo",
-    "hearsay explore": "nox -s explore",
+    "hearsay explore": "python -m tests.explore",
     "hearsay cluster add": "",
     "hearsay cluster remove": "",
     "hearsay cluster transfer": "",

@@ -1,4 +1,4 @@
-"""The options of ``nox -s explore``."""
+"""The options of ``python -m tests.explore``."""
 
 from __future__ import annotations
 

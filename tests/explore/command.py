@@ -1,4 +1,4 @@
-"""``nox -s explore``: try all schedules of a small cluster."""
+"""``python -m tests.explore``: try all schedules of a small cluster."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ NODES: Final = 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExploreOptions:
-    """The options of ``nox -s explore`` as they were typed."""
+    """The options of ``python -m tests.explore`` as they were typed."""
 
     nodes: int | None
     entries: int

@@ -1,4 +1,4 @@
-"""Tests that replay failing schedules from ``nox -s explore``: each must show its bug again.
+"""Tests that replay failing schedules from ``tests.explore``: each must show its bug again.
 
 The search rebuilds its nodes for every step, but a replay keeps them running. So these tests show
 that the failures are not caused by the rebuilding.

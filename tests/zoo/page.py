@@ -80,7 +80,7 @@ EXPLORED: Final[Mapping[str, int]] = MappingProxyType(
         "source-guard": 6,
     }
 )
-"""The bugs that random runs miss but `nox -s explore -- --bug` finds.
+"""The bugs that random runs miss but `python -m tests.explore --bug` finds.
 
 Each value is the number of steps in a shortest schedule that shows the bug.
 """
@@ -140,11 +140,11 @@ _MISSED = """\
 ## Missed by random runs
 
 Hunts miss the {missed} bugs below.
-`nox -s explore -- --bug NAME` finds {explored} of them by trying
+`python -m tests.explore --bug NAME` finds {explored} of them by trying
 [every order of events](exhaustive.md) in a small cluster. In all, {found} of the {all} bugs are
 found automatically; the other {unfound} need their hand-written schedule.
 
-| bug | why random runs miss it | length of the schedule that `nox -s explore` finds, if any |
+| bug | why random runs miss it | length of the schedule that this search finds, if any |
 |---|---|---|"""
 
 _SIMULATED = """\

@@ -212,7 +212,7 @@ def in_words(seed: int, model: str, what: str, history: History) -> str:
 
 
 def main() -> None:
-    count = int(sys.argv[1])
+    count = int(sys.argv[1]) if sys.argv[1:] else 25_000
     totals: dict[str, Counter[str]] = {}
     for first in range(0, count, _PRINTED_EVERY):
         seeds = range(first, min(first + _PRINTED_EVERY, count))

@@ -1,9 +1,12 @@
-"""The nightly campaign covers every workload, and chance alone does not make it fail."""
+"""Our own campaigns cover what they should, and chance alone does not make them fail."""
 
 from __future__ import annotations
 
 import json
+import runpy
+import subprocess
 from pathlib import Path
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -34,6 +37,26 @@ time = 6
 schedule = ["hits.toml", "misses.toml"]
 seeds = "1..1"
 """
+
+
+@pytest.mark.parametrize("name", ["partitions", "crashes", "clocks", "disks", "nightly"])
+def test_a_session_adds_its_arguments_to_a_live_and_simulated_campaign(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    session, popen = Mock(posargs=["--nodes", "5"]), MagicMock()
+    session.name, popen.return_value.__enter__.return_value.returncode = name, 3
+    with monkeypatch.context() as patch:
+        # Loading the noxfile must change neither the environment nor the sessions that nox knows.
+        patch.setattr("os.environ", {})
+        patch.setattr("nox.session", lambda function: function)
+        function = runpy.run_path(str(ROOT / "noxfile.py"))[name]
+        patch.setattr(subprocess, "Popen", popen)
+        with pytest.raises(SystemExit, match="3"):
+            function(session)
+    _, verb, file, *arguments = popen.call_args.args[0]
+    assert (verb, arguments) == ("campaign", session.posargs)
+    spec, _ = read_spec(ROOT / file)
+    assert (spec.name, {it.world for it in spec.matrix}) == (name, {"live", "simulated"})
 
 
 def test_every_workload_runs_live() -> None:

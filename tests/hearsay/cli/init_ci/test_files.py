@@ -10,6 +10,7 @@ import runpy
 import shlex
 import signal
 import subprocess
+import sys
 import tomllib
 from collections.abc import Callable
 from pathlib import Path
@@ -22,6 +23,7 @@ from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import read_spec
 from hearsay.cli.init_ci import files
 from hearsay.cli.init_ci.files import write_nightly
+from tests.processes import ROOT
 
 SYSTEM = "from hearsay import System\nsystem = other = System()\n"
 WORKFLOW = ".github/workflows/hearsay.yml"
@@ -75,6 +77,19 @@ def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.Mon
         with pytest.raises(SystemExit, match="3"):
             nightly(Mock(posargs=[]))
     campaign.terminate.assert_called_once()
+
+
+def test_our_own_workflow_begins_with_the_one_that_users_get() -> None:
+    write_nightly(None)
+    theirs = Path(WORKFLOW).read_text()
+    for written, ours in (
+        ('name: "hearsay"', "name: nightly"),
+        (f'"{sys.version_info.major}.{sys.version_info.minor}"', '"3.11"'),
+        (words_of(WORKFLOW, "python -m pip")[-1], "-c requirements.lock -e ."),
+        ("30m", "1h"),
+    ):
+        theirs = theirs.replace(written, ours)
+    assert (ROOT / ".github/workflows/nightly.yml").read_text()[: len(theirs)] == theirs
 
 
 def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
