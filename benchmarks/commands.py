@@ -47,7 +47,7 @@ class NotMeasured(Exception):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Figure:
+class Metric:
     """One line of the table."""
 
     what: str
@@ -70,60 +70,60 @@ class Finished:
         return sum(int(count.replace(",", "")) for count in counts)
 
 
-def idle(folder: Path, scale: float) -> Iterator[Figure]:
+def idle(folder: Path, scale: float) -> Iterator[Metric]:
     for client, options in (("async", ()), ("plain", ("--set", "plain=yes"))):
         rate = highest_rate(folder, SECONDS * scale, *IDLE, *options)
         what = f"an idle system, {client} client"
-        yield Figure(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 25,000")
+        yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 25,000")
 
 
-def cluster(folder: Path, scale: float) -> Iterator[Figure]:
+def cluster(folder: Path, scale: float) -> Iterator[Metric]:
     rate = highest_rate(folder, SECONDS * scale)
     what = "the built-in cluster"
-    yield Figure(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 2,500")
+    yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 2,500")
 
 
-def etcd(folder: Path, scale: float) -> Iterator[Figure]:
+def etcd(folder: Path, scale: float) -> Iterator[Metric]:
     """Measure a run of etcd, then make its calls again with nothing but the client."""
     require("etcd", package="etcd-server")
     rate = highest_rate(folder, SECONDS * scale, "--system", "etcd")
-    yield Figure(what="etcd", measured=f"{rate:,.0f} calls/s", wanted="2,000, if etcd gives that")
+    yield Metric(what="etcd", measured=f"{rate:,.0f} calls/s", wanted="2,000, if etcd gives that")
     journal = max(folder.rglob("journal.jsonl"), key=lambda path: path.stat().st_mtime)
     calls = [op.call for op in history_of(read_journal(journal)).ops]
     bare = asyncio.run(bare_etcd_rate(folder, SECONDS * scale, itertools.cycle(calls)))
-    yield Figure(
+    yield Metric(
         what="etcd, relative to its client without Hearsay",
         measured=f"{100 * rate / bare:.0f} % of {bare:,.0f} calls/s",
         wanted="at least 70 %",
     )
 
 
-def verdict(folder: Path, scale: float) -> Iterator[Figure]:
+def verdict(folder: Path, scale: float) -> Iterator[Metric]:
     """Measure all that a long run takes beyond its ``--time``, which includes its start."""
     rate = 0.9 * highest_rate(folder, 3 * scale, *IDLE)
     seconds = 1_000_000 * scale / rate
     done = run(folder, seconds, *IDLE, rate=rate)
-    yield Figure(
+    yield Metric(
         what=f"verdict and report after {done.answers:,} calls",
         measured=f"{done.seconds - seconds:.1f} s, {done.peak_gib:.2f} GiB",
         wanted="15 s, 1.5 GiB for a million",
     )
 
 
-def isolation(folder: Path, scale: float) -> Iterator[Figure]:
+def isolation(folder: Path, scale: float) -> Iterator[Metric]:
     compile_for("edn", "wr")
     txns = round(SKEWED_TXNS * scale)
     for keys, skew in (("skewed", 1.0), ("uniform", 0.0)):
         file = write_edn(folder, skewed(txns, skew, reads=0.5))
         check = ("check", file, "--workload", "wr", "--consistency-model", "snapshot-isolation")
-        yield Figure(
+        yield Metric(
             what=f"snapshot isolation of {txns:,} transactions, {keys} keys",
             measured=f"{execute(*HEARSAY, *check).seconds:.1f} s",
             wanted="under 5 s",
         )
 
 
-def clone(folder: Path, scale: float) -> Iterator[Figure]:
+def clone(folder: Path, scale: float) -> Iterator[Metric]:
     """Measure README's main job on the last commit, without the caches of pip and numba."""
     require("git", package="git")
     execute("git", "clone", "--quiet", ROOT, folder / "clone")
@@ -133,14 +133,14 @@ def clone(folder: Path, scale: float) -> Iterator[Figure]:
         execute(*command, cwd=folder / "clone", environment=environment).seconds
         for command in (["./setup"], [".venv/bin/hearsay", "run", "--time", 30 * scale])
     )
-    yield Figure(
+    yield Metric(
         what="./setup && .venv/bin/hearsay run, in a fresh clone",
         measured=f"{setup + job:.0f} s (./setup: {setup:.0f} s)",
         wanted="under 90 s",
     )
 
 
-def first_check(folder: Path, scale: float) -> Iterator[Figure]:
+def first_check(folder: Path, scale: float) -> Iterator[Metric]:
     ops = round(5_000 * scale)
     for fault, code in ((Fault.NOTHING, ExitCode.VALID), (Fault.STALE, ExitCode.INVALID)):
         history = object_history(Case(ops=ops, clients=10, crashed=0.002, fault=fault), seed=1)
@@ -148,10 +148,10 @@ def first_check(folder: Path, scale: float) -> Iterator[Figure]:
         check = ("check", write_edn(folder, history), "--model", "cas-register")
         done = execute(*HEARSAY, *check, environment=empty_cache, expected=code)
         what = f"first check of {ops:,} operations, nothing compiled, {code.name.lower()}"
-        yield Figure(what=what, measured=f"{done.seconds:.1f} s", wanted="under 5 s")
+        yield Metric(what=what, measured=f"{done.seconds:.1f} s", wanted="under 5 s")
 
 
-ROWS: Final[Mapping[str, Callable[[Path, float], Iterator[Figure]]]] = {
+ROWS: Final[Mapping[str, Callable[[Path, float], Iterator[Metric]]]] = {
     row.__name__.replace("_", "-"): row
     for row in (idle, cluster, etcd, verdict, isolation, clone, first_check)
 }
@@ -170,8 +170,8 @@ def main(
     for name in rows or ROWS:
         with tempfile.TemporaryDirectory() as folder:
             try:
-                for figure in ROWS[name](Path(folder), scale):
-                    print(f"| {figure.what} | {figure.measured} | {figure.wanted} |", flush=True)
+                for metric in ROWS[name](Path(folder), scale):
+                    print(f"| {metric.what} | {metric.measured} | {metric.wanted} |", flush=True)
             except NotMeasured as reason:
                 print(f"| {name} | not measured: {reason} | |", flush=True)
 

@@ -318,8 +318,8 @@ def _print_head(*names: str) -> None:
 
 
 def _print_row(cost: Cost, *case: object) -> None:
-    figures = f"{cost.seconds:.5f}", f"{cost.explained:.3f}", f"{cost.memory / 1e6:.0f}"
-    print("|", " | ".join(map(str, (*case, cost.answer, *figures, _beside(cost)))), "|", flush=True)
+    metrics = f"{cost.seconds:.5f}", f"{cost.explained:.3f}", f"{cost.memory / 1e6:.0f}"
+    print("|", " | ".join(map(str, (*case, cost.answer, *metrics, _beside(cost)))), "|", flush=True)
 
 
 def _beside(cost: Cost) -> str:

@@ -60,7 +60,7 @@ _LIFE: Final = {
     "leadership transfer failed": "a leader may hand over only to a node that has its whole log",
     "nothing is committed": "a leader that can reach a majority must commit what it appends",
     "a node falls behind": "a node that no fault disturbs must learn what was committed",
-    "limit exceeded": "the figures of a run must keep to the limits that its options set",
+    "limit exceeded": "the metrics of a run must keep to the limits that its options set",
     "unbounded backlog": "a leader must refuse writes while it has too many uncommitted entries",
 }
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from hearsay.base.mistakes import UserCodeFailed
     from hearsay.checker.answers import MalformedAnswer
     from hearsay.checker.base import Choice, Inconsistent, Model
-    from hearsay.checker.figures import Figure
+    from hearsay.checker.metrics import Metric
     from hearsay.checker.verdict import Anomaly, Invalid
     from hearsay.histories.call import (
         Acquire,
@@ -112,7 +112,6 @@ __all__ = [
     "EnvironmentFailure",
     "Evidence",
     "Failed",
-    "Figure",
     "Files",
     "GenerateId",
     "HearsayError",
@@ -135,6 +134,7 @@ __all__ = [
     "MalformedAnswer",
     "MalformedHistory",
     "Messages",
+    "Metric",
     "Model",
     "Multiplexed",
     "Node",
@@ -174,7 +174,7 @@ __all__ = [
 _MODULES: Final = {
     "checker.answers": "MalformedAnswer",
     "checker.base": "Choice Inconsistent Model",
-    "checker.figures": "Figure",
+    "checker.metrics": "Metric",
     "checker.verdict": "Anomaly Invalid",
     "base.errors": "BadInput EnvironmentFailure HearsayError ReportError",
     "histories.cluster.event": "Wait",

@@ -132,7 +132,7 @@ class History:
         return history
 
     @property
-    def suffered(self) -> tuple[FaultWindow, ...]:
+    def effective_faults(self) -> tuple[FaultWindow, ...]:
         """Return the faults that took effect, or may have."""
         return tuple(fault for fault in self.faults if fault.effect is not False)
 

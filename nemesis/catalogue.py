@@ -1,4 +1,4 @@
-"""The kinds of faults that one system suffers: the stock kinds that it can, and its own."""
+"""The kinds of faults that one system supports: the stock kinds that it can, and its own."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Catalogue:
                 of its forms.
         """
         if kind not in self.kinds:
-            raise ImpossiblePlan(why_unknown(kind, self.suffered()))
+            raise ImpossiblePlan(why_unknown(kind, self.supported()))
         if not (possible := self._possible(kind, nodes)):
             raise ImpossiblePlan(f"{kind}: {self.why_not(kind, nodes)}")
         return [form for form in possible if self._are_routine([form])] or possible
@@ -113,19 +113,19 @@ class Catalogue:
         """Return the kinds, and those variants that a kind alone does not stand for."""
         return [kind for kind in self.kinds if not is_usual(kind)]
 
-    def suffered(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Form]]:
+    def supported(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[Form]]:
         """Return the forms of every kind and variant that is possible in a cluster of ``nodes``."""
         return {kind: self.forms(kind, nodes) for kind in self.kinds if self._possible(kind, nodes)}
 
     def routine(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
         """Return the names that ``--faults all`` stands for in a cluster of ``nodes``."""
-        suffered = self.suffered(nodes)
+        suffered = self.supported(nodes)
         possible = filter(suffered.__contains__, self.distinct())
         return tuple(kind for kind in possible if self._are_routine(suffered[kind]))
 
     def left_out(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
         """Return the names that ``--faults all`` leaves out, by the reason for that."""
-        suffered, found = self.suffered(nodes), defaultdict(list)
+        suffered, found = self.supported(nodes), defaultdict(list)
         for kind in self.distinct():
             if kind not in suffered:
                 found[self.why_not(kind, nodes)].append(kind)

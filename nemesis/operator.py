@@ -55,7 +55,7 @@ class Operator(Attachment):
 
     async def begin_fault(self, name: str, node: NodeId) -> Evidence:
         if (name, node) in self._held:  # The inner one would restore the outer one's damage.
-            raise Missed(f"{node} suffers {name} already")
+            raise Missed(f"{name} is already active on {node}")
         own = fault_methods(self._guarded.system)[name]
         answer = await self._call(own.method, own.method, *self._about(own.method, node))
         if isinstance(answer, Generator | AsyncGenerator):

@@ -84,7 +84,7 @@ def plan(
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
         at_events: True if each fault is followed by one that strikes at an event.
-        catalogue: The faults that the system suffers.
+        catalogue: The faults that the system supports.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not

@@ -1,4 +1,4 @@
-"""Derive the faults that a system suffers from what its class can do."""
+"""Derive the faults that a system supports from what its class can do."""
 
 from __future__ import annotations
 

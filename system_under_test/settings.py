@@ -174,13 +174,13 @@ class Defaults:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Campaign:
-    """What campaigns may vary, because the system's promise holds all the same.
+    """What campaigns may vary, because the system's guarantee holds all the same.
 
     Attributes:
         variants: Values of your options, by the option's name: ``{"compaction": (10, 1000)}``.
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
         nodes: The numbers of nodes beside the default; shrinking tries them, too.
-        tolerates: Returns whether the promise holds under a kind of fault.  For a system that never
+        tolerates: Returns whether the guarantee holds under a kind of fault.  For a system that never
             syncs it is ``lambda kind: kind != "power"``.  What it says about a kind ("clock") holds
             for the kind's variants, unless it singles one out ("clock:rate").
     """

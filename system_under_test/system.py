@@ -185,9 +185,9 @@ class System(abc.ABC):
 
     @property
     def promises(self) -> str:
-        """Return what your system promises; its runs are judged by this promise.
+        """Return what your system guarantees; its runs are judged by this.
 
-        An attribute, ``promises = "..."``, does the same.  The promise is a condition for single
+        An attribute, ``promises = "..."``, does the same.  It is a condition for single
         objects ("linearizable", "sequential" ...) or a consistency model for transactions
         ("snapshot-isolation", "serializable" ...); "" stands for the strictest.  The option
         ``--consistency-model`` overrules it.

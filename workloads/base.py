@@ -9,8 +9,8 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
 from hearsay.checker.base import Checker, Model
-from hearsay.checker.figures import Figure
 from hearsay.checker.functions import CheckerFunction
+from hearsay.checker.metrics import Metric
 from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCalls
@@ -79,7 +79,7 @@ class Workload:
         acknowledged_min: A run is inconclusive if fewer calls were answered.
         observed_min: A run is inconclusive if fewer answers showed something.
         concurrency_min: A run is inconclusive if never that many calls were in flight at once.
-        measures: Maps the names of its ``figures`` to a few words about each.
+        measures: Maps the names of its ``metrics`` to a few words about each.
             "delay" gives the option ``--option delay-max=20``; a run above that is invalid.
     """
 
@@ -150,8 +150,8 @@ class Workload:
         """
         return ()
 
-    def figures(self, history: History) -> Iterable[Figure]:
-        """Return the figures to show with the verdict; asked only if there are ``measures``."""
+    def metrics(self, history: History) -> Iterable[Metric]:
+        """Return the metrics to show with the verdict; asked only if there are ``measures``."""
         del history
         return ()
 

@@ -19,7 +19,7 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import MEASURES, SetFullChecker, stable_latencies
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codecs.containers import Sets
 from hearsay.histories.history import History
@@ -57,7 +57,7 @@ class Broadcast(Workload):
         may_repeat = self.duplicates is Duplicates.ALLOWED
         return (SetFullChecker(may_repeat=may_repeat, was_quiet=self.quiet_ms > 0),)
 
-    def figures(self, history: History) -> Iterable[Figure]:
+    def metrics(self, history: History) -> Iterable[Metric]:
         return stable_latencies(history)
 
     def generator(self, rng: random.Random) -> Generator:

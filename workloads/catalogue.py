@@ -152,7 +152,7 @@ def options(which: str | Workload) -> tuple[Option, ...]:
 
 
 def all_options(which: str | Workload) -> tuple[Option, ...]:
-    """Return ``options``, and then the limits on the workload's figures; raises like it."""
+    """Return ``options``, and then the limits on the workload's metrics; raises like it."""
     return (*options(which), *limit_options(_find(which)))
 
 

@@ -1,4 +1,4 @@
-"""Identifiers drawn from one counter, which must all differ.
+"""Identifiers taken from one counter, which must all differ.
 
 Every call is answered with the counter's new value.  Only one thing is demanded of these answers:
 none is given twice.  They may come in any order, and numbers may be skipped.

@@ -1,4 +1,4 @@
-"""The options that set limits on the figures of a run: ``--option msgs-per-op-max=30``."""
+"""The options that set limits on the metrics of a run: ``--option msgs-per-op-max=30``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from hearsay.checker.figures import AVAILABILITY, MSGS_PER_OP, FigureLimit
+from hearsay.checker.metrics import AVAILABILITY, MSGS_PER_OP, MetricLimit
 from hearsay.workloads.base import Workload
 from hearsay.workloads.options import NUMBER_MAX, BadSetting, Option, Setting
 
@@ -38,32 +38,32 @@ _AVAILABILITY: Final = _Share(
 
 
 def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
-    """Return the option of each figure of a workload; for ``None``, of those that any run has."""
+    """Return the option of each metric of a workload; for ``None``, of those that any run has."""
     return tuple(option for _, option in _options(chosen))
 
 
-def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[FigureLimit, ...]:
+def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[MetricLimit, ...]:
     """Return the limits that ``settings`` set.  Raises BadSetting if one is out of range."""
     return tuple(
-        FigureLimit(
+        MetricLimit(
             option=option.name,
-            figure=figure,
+            metric=metric,
             bound=option.parse(settings[option.name]),
             is_floor=option is _AVAILABILITY,
         )
-        for figure, option in _options(chosen)
+        for metric, option in _options(chosen)
         if option.name in settings
     )
 
 
 def _options(chosen: Workload | None) -> Iterator[tuple[str, Option]]:
-    for figure, meaning in {**({} if chosen is None else chosen.measures), **_OF_EVERY_RUN}.items():
+    for metric, meaning in {**({} if chosen is None else chosen.measures), **_OF_EVERY_RUN}.items():
         option = Option(
-            attribute=f"{figure.removesuffix('-max')}-max",
+            attribute=f"{metric.removesuffix('-max')}-max",
             kind=float,
             meaning=f"limit on {meaning}",
             default="none",
             bounds=(0, NUMBER_MAX),
         )
-        yield figure, option
+        yield metric, option
     yield AVAILABILITY, _AVAILABILITY

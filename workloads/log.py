@@ -66,7 +66,7 @@ class Log(Workload):
     acknowledged_min, observed_min, concurrency_min = 50, 5, 2
 
     batch_max: int = option(
-        3, "largest number of entries in a batch; sizes are drawn uniformly", least=1
+        3, "largest number of entries in a batch; sizes are uniformly random", least=1
     )
     reads_percent: int = option(5, "percentage of calls that read the whole log", most=100)
     empty_percent: int = option(

@@ -17,7 +17,7 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import MEASURES, SetFullChecker, stable_latencies
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.histories.history import History
 from hearsay.workloads.sets import SetWorkload
 
@@ -41,7 +41,7 @@ class SetFull(SetWorkload):
             ),
         )
 
-    def figures(self, history: History) -> Iterable[Figure]:
+    def metrics(self, history: History) -> Iterable[Metric]:
         return stable_latencies(history)
 
 

@@ -59,7 +59,7 @@ class TxnWorkload(Workload):
         KeyDistribution.UNIFORM, "distribution of reads and writes over the keys in use"
     )
     micro_max: int = option(
-        4, "largest number of steps in a transaction; sizes are drawn uniformly", least=1
+        4, "largest number of steps in a transaction; sizes are uniformly random", least=1
     )
     reads_percent: int = option(50, "percentage of transaction steps that are reads", most=100)
     refused_percent: int = option(

@@ -3,7 +3,7 @@
 Each system has three nodes on loopback and takes small writes in a closed loop: each writer sends
 its next write when the last is answered. All systems are up during the whole run and take turns in
 short rounds, so that other load on the machine affects them alike; an idle system uses almost
-no CPU. Each figure combines all rounds of one system at one load.
+no CPU. Each metric combines all rounds of one system at one load.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from hearsay.checker.by_workload.answers import (
     names_of,
     reads_without_origin,
 )
-from hearsay.checker.figures import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Figure
+from hearsay.checker.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
 from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.ending import final_reads, has_ending
@@ -283,7 +283,7 @@ _QUANTILES: Final = {
 }
 
 
-def stable_latencies(history: History) -> list[Figure]:
+def stable_latencies(history: History) -> list[Metric]:
     """Return quantiles of the stable latencies, in whole ms; none if no element is stable.
 
     An element is *stable* if the read that began last has it.  Its latency lasts from the first
@@ -294,7 +294,7 @@ def stable_latencies(history: History) -> list[Figure]:
     latencies = sorted(each for part in history.by_key().values() for each in _latencies_ms(part))
     count = len(latencies)
     return [
-        Figure(name, latencies[min(count - 1, int(count * quantile))], "ms")
+        Metric(name, latencies[min(count - 1, int(count * quantile))], "ms")
         for name, quantile in _QUANTILES.items()
         if latencies
     ]

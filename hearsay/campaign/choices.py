@@ -28,7 +28,7 @@ from hearsay.campaign.sampling import (
     typed_options,
 )
 from hearsay.campaign.task import Task
-from hearsay.checker.figures import AVAILABILITY
+from hearsay.checker.metrics import AVAILABILITY
 from hearsay.driver.planning import node_names, plan_faults
 from hearsay.driver.system_file import prepare, with_defaults
 from hearsay.judging.asked import Unpromised
@@ -245,7 +245,7 @@ def _tolerated(
     """Return the journal names of each possible kind of fault, and why not for each other."""
     nodes = node_names(options)
     catalogue = catalogue_of(system)
-    supported, kinds, reasons = catalogue.suffered(nodes), {}, {}
+    supported, kinds, reasons = catalogue.supported(nodes), {}, {}
     for kind in catalogue.distinct():
         if kind not in supported:
             reasons[kind] = catalogue.why_not(kind, nodes)

@@ -7,7 +7,6 @@ record counts; stored runs that no record refers to are deleted later.
 from __future__ import annotations
 
 import math
-import sys
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -217,9 +216,7 @@ def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) ->
             return structs.replace(ran, verdict=KNOWN)
         rest = replace(done, verdicts=undecided)
         return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence, cause=_cause(rest))
-    lines = failure_lines(
-        new, done.history, "see the report", width=sys.maxsize, rows_max=sys.maxsize
-    )
+    lines = failure_lines(new, done.history, "see the report")
     return structs.replace(
         ran,
         sentence=sentence(combine(new.values())),

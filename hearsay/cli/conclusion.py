@@ -17,7 +17,7 @@ from hearsay.report.text import (
     COLOURS,
     failure_lines,
     fault_lines,
-    figure_lines,
+    metric_lines,
     reason_lines,
 )
 from hearsay.runs.system_table import BUILT_IN, bugs_of
@@ -33,7 +33,7 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     verdict, path = run.overall, shlex.quote(str(run.path))
     counts, warnings = [_statistics_line(run)], [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
-        counts += [*figure_lines(run.figures), *reason_lines(reasons_of(run.history))]
+        counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
         warnings[:0] = fault_lines(run.events)
     said, style = style_verdict(verdict, sentence(verdict), run.options.bug)
     proof = failure_lines(run.verdicts, run.history, f"hearsay explain {path}")
@@ -56,7 +56,7 @@ def _statistics_line(run: JudgedRun) -> str:
     counts = measured.counts
     outage = max((window.length for window in measured.unavailable), default=0)
     unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
-    faults = format_count(len(run.history.suffered), "fault")
+    faults = format_count(len(run.history.effective_faults), "fault")
     return (
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown; {faults}{unanswered}"

@@ -68,12 +68,6 @@ class Terminal(Console):
                 yield segment._replace(text="\n".join(map(visible, segment.text.split("\n"))))
 
 
-def screen_width(console: Console) -> int:
-    """Return the number of columns for which a summary is laid out."""
-    # Output that goes to a file or a pipe is most often read on a screen, too.
-    return max(console.width if console.width < WIDTH_OF_FILES else _WIDTH_OF_SCREENS, _WIDTH_MIN)
-
-
 def print_text(text: str = "") -> None:
     """Print a message to standard output."""
     Terminal().print(text)

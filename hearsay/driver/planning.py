@@ -16,7 +16,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.mistakes import WatchedThread, blaming, mistake_in
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.seeds import derive
-from hearsay.checker.figures import AVAILABILITY
+from hearsay.checker.metrics import AVAILABILITY
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime

@@ -10,7 +10,7 @@ from functools import partial
 from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event, Note, without_calls
@@ -21,9 +21,9 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.figures import figures_of, judge_limits
 from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
+from hearsay.judging.metrics import judge_limits, metrics_of
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.judging.traces import UNDECIDED, judge_invariants, traces_of_run
 from hearsay.runs.record import RunRecord
@@ -40,7 +40,7 @@ class Analysis:
         events: The journal.
         history: The operations and faults in it.
         verdicts: One for each checker, by name, in the order in which they are shown.
-        figures: What was measured, by name.
+        metrics: What was measured, by name.
         life: Roles, terms and log positions of the nodes over time, for drawing.
         traces: The events that each node recorded, by its name.
         warnings: Parts of files that were left out, such as a torn last line; and the ways in which
@@ -52,7 +52,7 @@ class Analysis:
     events: tuple[Event, ...]
     history: History
     verdicts: Mapping[str, Verdict]
-    figures: Mapping[str, Figure]
+    metrics: Mapping[str, Metric]
     life: ClusterLife
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
@@ -98,10 +98,10 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= invariants
     limits = limits_of(chosen, record.options.workload_options)
-    measure = partial(figures_of, chosen=chosen, limits=limits, counts=read_counts(run.messages))
-    figures = measure(history)
+    measure = partial(metrics_of, chosen=chosen, limits=limits, counts=read_counts(run.messages))
+    metrics = measure(history)
     verdicts |= despite_stalls(
-        lambda it: judge_limits(limits, figures if it is history else measure(it), it),
+        lambda it: judge_limits(limits, metrics if it is history else measure(it), it),
         history,
         besides_calls,
     )
@@ -114,7 +114,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         events=journal.events,
         history=history,
         verdicts=verdicts,
-        figures=figures,
+        metrics=metrics,
         life=cluster_life(traces),
         traces=traces,
         warnings=tuple(warnings),

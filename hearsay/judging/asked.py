@@ -116,7 +116,7 @@ class Unpromised(BadInput):
 
     def __init__(self, workload: str, promise: str, about: str, fitting: str) -> None:
         super().__init__(workload, promise, about, fitting)  # So that it can be pickled.
-        self.reason = f"the system promises {promise}, which says nothing about {about}"
+        self.reason = f"the system guarantees {promise}, which says nothing about {about}"
         self._workload, self._fitting = workload, fitting
 
     def __str__(self) -> str:

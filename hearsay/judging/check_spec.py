@@ -15,7 +15,6 @@ from hearsay.base.spelling import not_one_of
 from hearsay.checker.answers import FinalAnswersChecker
 from hearsay.checker.base import Checker, Model, has_values
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
-from hearsay.checker.figures import FigureLimit
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -23,6 +22,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
     NoSuchCondition,
     WeakerChecker,
 )
+from hearsay.checker.metrics import MetricLimit
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_first_states
 from hearsay.checker.models.shortcuts import as_model
@@ -117,7 +117,7 @@ class CheckSpec:
         initial: The initial contents of objects; ``None`` if they began empty.
         is_initial_unknown: True if ``initial`` is ignored, and the objects may begin in any state.
         workload: The workload that measures the history, if one was named.
-        limits: The limits on its figures.
+        limits: The limits on its metrics.
     """
 
     name: str
@@ -128,7 +128,7 @@ class CheckSpec:
     initial: Contents = None
     is_initial_unknown: bool = False
     workload: Workload | None = None
-    limits: tuple[FigureLimit, ...] = ()
+    limits: tuple[MetricLimit, ...] = ()
 
     @property
     def own_model(self) -> Model[Any] | None:

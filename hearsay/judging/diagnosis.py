@@ -90,7 +90,7 @@ def add_diagnoses(
 def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
     """Name the fault that came between two contradictory answers, or that held a blamed node."""
     if not anomaly.evidence:
-        return _of_nodes(history.suffered, anomaly)
+        return _of_nodes(history.effective_faults, anomaly)
     ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     answered = [op for op in ops if isinstance(op.outcome, Ok)]
     if (culprit := culprit_of(anomaly, answered)) is None:
@@ -137,7 +137,11 @@ def diagnose_by_messages(
         came = f"from {arrived[0].source} at {seconds(arrived[0].arrived or 0)}"
         said = f"{node} received a message that names {element} ({came}), before that read"
         stop = latest_hit(
-            history.suffered, Effect.ENDS_PROCESS, node, lost.read.invoked, arrived[0].departed
+            history.effective_faults,
+            Effect.ENDS_PROCESS,
+            node,
+            lost.read.invoked,
+            arrived[0].departed,
         )
         return Diagnosis(f"{said}{stop and f', and was stopped in between ({stop})'}", (node,))
     # The rest of a long message may have had the element, and a late one may have brought it.
@@ -149,7 +153,7 @@ def diagnose_by_messages(
     if len(whence) > 2:
         whence = [f"first {whence[0]}", f"last {whence[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
-    why = faults_of(history.suffered, node, sent[-1].departed)
+    why = faults_of(history.effective_faults, node, sent[-1].departed)
     return Diagnosis(
         f"{element} was sent to {node} {how_often(len(sent))} ({' and '.join(whence)}), {dropped},"
         f" and never sent again before that read{why and f'; when it was last sent, {why}'}",
@@ -239,7 +243,7 @@ def _disturbed(
         nodes = tuple(dict.fromkeys((earlier.node, op.node)))
         faults = {
             fault: f"({fault.kind}, {acts.clock(fault.began)} to {acts.clock(fault.ended)})"
-            for fault in reversed(history.suffered)
+            for fault in reversed(history.effective_faults)
         }
         for fault, held in faults.items():
             if why := _why_unheard(fault, earlier, op):

@@ -2,7 +2,7 @@
 
 That a model knows a file's calls is not enough: ``--model set`` can read broadcasts, but would
 demand that every read is up to date. So each suggestion follows from what the file shows about its
-test, and where the file cannot show what the system promises, the suggestion names the promise.
+test, and where the file cannot show what the system guarantees, the suggestion names the promise.
 """
 
 from __future__ import annotations
@@ -73,14 +73,16 @@ class _Kind:
         return (f"--model {model}" if model else f"--workload {workload}") + self.advice
 
 
-_ISOLATION: Final = ", with --consistency-model for the isolation that the system promises"
+_ISOLATION: Final = ", with --consistency-model for the isolation that the system guarantees"
 _FRESH: Final = ", if every answer must be up to date"
 _KINDS: Final = (
     _Kind(CheckOptions(model="key-value-store"), lambda file: file.format == "etcd-report"),
     _Kind(CheckOptions(workload="append"), advice=_ISOLATION),
     _Kind(CheckOptions(workload="wr"), lambda file: not file.repeats_writes(), _ISOLATION),
-    _Kind(CheckOptions(model="multi-register"), advice=", if it promises strict serializability"),
-    _Kind(CheckOptions(model="key-value-store"), advice=", if it promises strict serializability"),
+    _Kind(CheckOptions(model="multi-register"), advice=", if it guarantees strict serializability"),
+    _Kind(
+        CheckOptions(model="key-value-store"), advice=", if it guarantees strict serializability"
+    ),
     _Kind(CheckOptions(workload="broadcast"), lambda file: file.calls("broadcast")),
     _Kind(CheckOptions(workload="bank"), lambda file: file.calls("transfer")),
     _Kind(CheckOptions(workload="kafka")),
@@ -96,12 +98,12 @@ _KINDS: Final = (
     _Kind(
         CheckOptions(model="queue"),
         advice=", if it is first in, first out; the models stack, priority-queue and"
-        " unordered-queue promise other orders",
+        " unordered-queue guarantee other orders",
     ),
     _Kind(
         CheckOptions(model="mutex"),
         advice=", if it has one holder at a time and is not reentrant; the models"
-        " reentrant-mutex, fenced-mutex and semaphore promise other things",
+        " reentrant-mutex, fenced-mutex and semaphore guarantee other things",
     ),
 )
 """The kinds of tests that a file may be from; the first that fits is suggested."""

@@ -56,7 +56,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
         *(note.text for note in stalls[:1]),
         *(() if stalls else _missed_rate(options, len(undisturbed), seconds)),
         *_silent_nodes(options, calls, undisturbed),
-        *_standstill(history.suffered, calls),
+        *_standstill(history.effective_faults, calls),
         *(note.text for note in notes if note.topic == "polls"),
     ]
 

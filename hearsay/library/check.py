@@ -56,9 +56,9 @@ from hearsay.judging.check_spec import (
     CheckSpec,
     check_spec_of,
 )
-from hearsay.judging.figures import figures_of, judge_limits
 from hearsay.judging.hints import beginning_hint, options_for
 from hearsay.judging.judge import checks_of_journal, judge_all
+from hearsay.judging.metrics import judge_limits, metrics_of
 from hearsay.library.judgement import Judgement
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.runs.limits import check_number, read_duration
@@ -408,10 +408,10 @@ def _judge(
     is_beginning_given = asked.initial is not None or _is_written(spec, verdicts)
     is_in_run = spec.is_run and Path(path).name == "journal.jsonl"
     counts = read_counts(Path(path).parent / MESSAGES_FILE) if is_in_run else None
-    figures = figures_of(reading.history, spec.workload, spec.limits, counts)
+    metrics = metrics_of(reading.history, spec.workload, spec.limits, counts)
     return Judgement(
-        verdicts=verdicts | judge_limits(spec.limits, figures, reading.history),
-        figures=figures,
+        verdicts=verdicts | judge_limits(spec.limits, metrics, reading.history),
+        metrics=metrics,
         history=restore_calls(history, spec.own_model, *asked.checkers),
         events=reading.events,
         notes=_remarks(verdicts, reading, is_beginning_given=is_beginning_given),

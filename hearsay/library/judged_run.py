@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Self
 
 from hearsay.base.errors import ExitCode, worst
 from hearsay.checker.base import Budget
-from hearsay.checker.figures import LIMIT_EXCEEDED
+from hearsay.checker.metrics import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
@@ -118,7 +118,7 @@ def judge_run(
     return JudgedRun(
         verdicts=stored.analysis.verdicts,
         history=restore_calls(analysis.history, workload_of(analysis.record.options)),
-        figures=analysis.figures,
+        metrics=analysis.metrics,
         events=analysis.events,
         warnings=analysis.warnings,
         command=analysis.record.command,

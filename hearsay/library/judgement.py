@@ -11,12 +11,12 @@ from typing import Final
 
 from hearsay.base.errors import ExitCode, ReportError
 from hearsay.base.files import replace_file, writing
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine, signatures
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.report.text import figure_lines, verdict_lines
+from hearsay.report.text import metric_lines, verdict_lines
 from hearsay.runs.verdict_file import encode_verdicts, of_verdict, sentence, word
 
 EMBEDDED_OPS_MAX: Final = 20_000
@@ -40,7 +40,7 @@ class Judgement:
     Attributes:
         verdicts: The verdict of each checker, by its name.
         history: The operations that were judged.
-        figures: What was measured, by name, such as `figures["msgs-per-op"].value`.
+        metrics: What was measured, by name, such as `metrics["msgs-per-op"].value`.
         events: The journal, if the history has one: operations, faults and notes.
         notes: Remarks on how the history was read, and hints.
         warnings: The parts of files that were left out, and the ways in which a run tested less
@@ -52,7 +52,7 @@ class Judgement:
 
     verdicts: Mapping[str, Verdict]
     history: History
-    figures: Mapping[str, Figure] = field(default_factory=dict)
+    metrics: Mapping[str, Metric] = field(default_factory=dict)
     events: Sequence[Event] = ()
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -97,7 +97,7 @@ class Judgement:
 
     def to_json(self) -> str:
         """Return the verdict of each checker with its evidence, as `--json` prints it."""
-        return encode_verdicts(self.verdicts, self.warnings, self.figures).decode()
+        return encode_verdicts(self.verdicts, self.warnings, self.metrics).decode()
 
     def write_report(self, path: str | PathLike[str]) -> Path:
         """Write the report, one HTML file that needs no other, and return its path.
@@ -141,7 +141,7 @@ class Judgement:
 
     def _lines(self) -> Iterator[str]:
         yield from verdict_lines(self.verdicts, self.history)
-        yield from figure_lines(self.figures)
+        yield from metric_lines(self.metrics)
         yield from self.notes
         yield from (f"warning: {warning}" for warning in self.warnings)
         yield from self.report_lines()
@@ -158,7 +158,7 @@ class Judgement:
             configuration=self._configuration,
             command=self.command,
             is_timed=self._is_timed,
-            figures=self.figures,
+            metrics=self.metrics,
         )
 
 

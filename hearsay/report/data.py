@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from hearsay.checker.anomalies import visible_at
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.call import Call, Txn, key_of
@@ -49,7 +49,7 @@ class ReportData:
         story: What led up to the first violation of a run.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
-        figures: What was measured, by name.
+        metrics: What was measured, by name.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
             one answered, where that is known.
@@ -67,7 +67,7 @@ class ReportData:
     story: Story | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
-    figures: Mapping[str, Figure] = field(default_factory=dict)
+    metrics: Mapping[str, Metric] = field(default_factory=dict)
     messages: Messages = NO_MESSAGES
     routes: Mapping[int, str] = field(default_factory=dict)
     is_timed: bool = True

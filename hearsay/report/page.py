@@ -174,7 +174,7 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
             return f"Nothing wrong was found in {note}."
         case Valid():
             tested = format_count(len(report.history.ops), "operation")
-            suffered = format_count(len(report.history.suffered), "fault")
+            suffered = format_count(len(report.history.effective_faults), "fault")
             return f"Nothing wrong was found in {tested} under {suffered}."
         case Invalid(loss=loss):
             first = as_sentence(headline_of(anomalies[0].anomaly).said)

@@ -10,7 +10,7 @@ from string import digits
 from typing import Final, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
-from hearsay.checker.figures import Figure
+from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
 from hearsay.checker.two_logs import ShownEntry, TwoLogs
 from hearsay.checker.vacuity import fates
@@ -53,10 +53,7 @@ _SENTENCE_MAX: Final = 1_000
 """No sentence of ours is this long, but a value in it or a line of a log may be."""
 _LOGS: Final = "The two logs, with the term and the digest of each entry:"
 
-_FIGURES_WIDTH: Final = 80
-
-SCREEN_ROWS: Final = 25
-"""The rows of a terminal."""
+_METRICS_WIDTH: Final = 80
 
 _SUMMARY_LINES: Final = 8
 """The summary of a failure shows at most this many operations, or lines of a log."""
@@ -88,14 +85,14 @@ def fault_lines(events: Sequence[Event]) -> Iterator[str]:
         yield f"  ... and {format_count(len(vain) - _FAULTS_MAX, 'more fault')} had no effect"
 
 
-def figure_lines(figures: Mapping[str, Figure]) -> list[str]:
-    """Return the figures in lines that fit 80 columns; no figure is split between two."""
+def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
+    """Return the metrics in lines that fit 80 columns; no metric is split between two."""
     lines: list[str] = []
-    for figure in map(str, figures.values()):
-        if lines and len(longer := f"{lines[-1]}, {figure}") <= _FIGURES_WIDTH:
+    for metric in map(str, metrics.values()):
+        if lines and len(longer := f"{lines[-1]}, {metric}") <= _METRICS_WIDTH:
             lines[-1] = longer
         else:
-            lines.append(f"{'' if lines else 'figures':8}{figure}")
+            lines.append(f"{'' if lines else 'metrics':8}{metric}")
     return lines
 
 

@@ -7,7 +7,7 @@ escapes. A truncated text ends with its original length. HTML escaping is left t
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -152,23 +152,6 @@ def wrap(line: str, width: int, hang: int | None = None) -> list[str]:
             rows.append(" " * (spare if 0 <= spare < hang and not ending else hang) + piece)
         done = end
     return rows
-
-
-def rows_of(lines: Iterable[str], width: int) -> int:
-    """Return how many rows ``lines`` take in a terminal that is ``width`` columns wide."""
-    rows = (row for line in lines for row in wrap(visible(line), width))
-    return sum(max(1, -(-cell_len(row) // width)) for row in rows)
-
-
-def in_rows(text: str, rows_max: int, width: int) -> str:
-    """Cut the end off a text that would take more than ``rows_max`` rows of a terminal."""
-    cut = text = visible(text)
-    kept = min(len(text), rows_max * width)
-    while kept > 1 and rows_of([cut], width) > rows_max:
-        space = text.rfind(" ", kept - width // 2, kept)
-        kept = space if space > 0 else kept - 1
-        cut = f"{text[:kept].rstrip()}…"
-    return cut
 
 
 def _pieces(line: str, room: int) -> Iterator[tuple[int, int, int, str]]:

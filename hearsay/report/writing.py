@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from hearsay.base.errors import ReportError
 from hearsay.base.files import replace_file, writing
 from hearsay.base.mistakes import UserCodeFailed
-from hearsay.checker.figures import NO_FIGURES, Figure
+from hearsay.checker.metrics import NO_METRICS, Metric
 from hearsay.checker.raft.life import (
     FOLLOWER,
     POINTS_MAX,
@@ -112,7 +112,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
     """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
-        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings, analysis.figures)
+        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings, analysis.metrics)
         store.record_verdict(run, analysis.verdict)
     except OSError as error:
         if error.errno not in _READ_ONLY:
@@ -168,7 +168,7 @@ def _write_report(
             story=_story(run, analysis),
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
-            figures=analysis.figures,
+            metrics=analysis.metrics,
             messages=messages,
             routes=routes,
         )
@@ -355,7 +355,7 @@ def render_history(
     configuration: Mapping[str, object],
     command: str,
     is_timed: bool,
-    figures: Mapping[str, Figure] = NO_FIGURES,
+    metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> str:
     """Return the report as HTML.
 
@@ -381,7 +381,7 @@ def render_history(
             history=history,
             cluster=cluster_life(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),
-            figures=figures,
+            metrics=metrics,
             is_timed=is_timed and clock_for(history.ops[-1:]) is not event_number,
         )
     )

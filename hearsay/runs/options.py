@@ -149,7 +149,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         RunOption(
             help="Guarantee to check: for single objects linearizable, sequential, regular, safe "
             "or monotonic-reads; for transactions a level such as snapshot-isolation.  "
-            "[default: what your system promises, or the strictest]",
+            "[default: what your system guarantees, or the strictest]",
             only_live=True,
             group=CHECKING,
             metavar="MODEL",

@@ -20,7 +20,7 @@ from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
 from hearsay.base.old_names import OLD_COMMANDS
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Model
-from hearsay.checker.figures import MSGS_PER_OP
+from hearsay.checker.metrics import MSGS_PER_OP
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Opened
@@ -204,7 +204,7 @@ def workload_of(options: RunOptions) -> Workload:
 def refuse_message_limit(options: RunOptions) -> None:
     """Raise ``BadInput`` if a run limits its messages; call this if its system records none."""
     for limit in limits_of(None, options.workload_options):
-        if limit.figure == MSGS_PER_OP:
+        if limit.metric == MSGS_PER_OP:
             raise BadInput(
                 f"--option {limit.option}: {options.system} does not record its messages, so they"
                 " cannot be counted; leave the option out"

@@ -12,7 +12,7 @@ from msgspec import UNSET, Struct, UnsetType
 from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.files import read_json, replace_file
 from hearsay.checker.anomalies import headline_of
-from hearsay.checker.figures import NO_FIGURES, Figure
+from hearsay.checker.metrics import NO_METRICS, Metric
 from hearsay.checker.verdict import (
     Anomaly,
     Cause,
@@ -59,7 +59,7 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     sentence: str
     signatures: tuple[str, ...] | UnsetType = UNSET
     warnings: tuple[str, ...] = ()
-    figures: dict[str, Figure] | UnsetType = UNSET
+    metrics: dict[str, Metric] | UnsetType = UNSET
     checkers: tuple[_Checked, ...]
 
 
@@ -88,15 +88,15 @@ def write_verdicts(
     path: Path,
     verdicts: Mapping[str, Verdict],
     warnings: tuple[str, ...] = (),
-    figures: Mapping[str, Figure] = NO_FIGURES,
+    metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> None:
-    replace_file(path, encode_verdicts(verdicts, warnings, figures) + b"\n")
+    replace_file(path, encode_verdicts(verdicts, warnings, metrics) + b"\n")
 
 
 def encode_verdicts(
     verdicts: Mapping[str, Verdict],
     warnings: tuple[str, ...] = (),
-    figures: Mapping[str, Figure] = NO_FIGURES,
+    metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> bytes:
     """Return the contents of ``verdict.json``, indented for people."""
     whole = combine(verdicts.values())
@@ -106,7 +106,7 @@ def encode_verdicts(
         sentence=sentence(whole),
         signatures=signatures(verdicts) or UNSET,
         warnings=warnings,
-        figures=dict(figures) or UNSET,
+        metrics=dict(metrics) or UNSET,
         checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2)
@@ -118,9 +118,9 @@ def read_verdicts(path: Path) -> dict[str, Verdict]:
     return {checked.checker: _verdict(path, checked) for checked in file.checkers}
 
 
-def read_figures(path: Path) -> dict[str, Figure]:
-    """Read the figures in ``verdict.json``, by name; raises like ``read_verdicts``."""
-    return read_json(path, _VerdictFile, SCHEMA_VERSION).figures or {}
+def read_metrics(path: Path) -> dict[str, Metric]:
+    """Read the metrics in ``verdict.json``, by name; raises like ``read_verdicts``."""
+    return read_json(path, _VerdictFile, SCHEMA_VERSION).metrics or {}
 
 
 def _checked(name: str, verdict: Verdict) -> _Checked:

@@ -89,7 +89,7 @@ def page_of(run: RunDirectory) -> RunPage:
         configuration={} if record is None else _configuration(record),
         checks=tuple(_check(*item) for item in (verdicts or {}).items()),
         measured=() if history is None else _measured(history),
-        faults=() if history is None else history.suffered,
+        faults=() if history is None else history.effective_faults,
         files=files_of(run.path),
         has_report=run.report.is_file(),
         under_way=under_way,

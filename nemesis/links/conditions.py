@@ -211,7 +211,7 @@ def describe_condition(condition: Condition) -> str:
         case Lossy(loss=loss, duplication=twice, straggling=late):
             shares = (("lost", loss), ("repeated", twice), ("delayed", late))
             chances = ", ".join(f"{what} ({share:.0%})" for what, share in shares if share)
-            return f"messages {chances or 'unharmed'}"
+            return f"messages {chances or 'pass unchanged'}"
         case RpcFault():
             return _describe_rpc_fault(condition)
         case _:

@@ -1,4 +1,4 @@
-"""etcd: a cluster that keeps small values, and promises linearizability.
+"""etcd: a cluster that keeps small values, and guarantees linearizability.
 
 It supports reads, writes, transactions, locks and watches, and needs no Python package.
 To see stale reads, use --set reads=serializable --option clients=roaming --faults partition.

@@ -14,7 +14,7 @@ from hearsay.histories.notation import parse_history
 
 
 def test_operations_are_counted_by_function_and_outcome() -> None:
-    figures = stats(
+    metrics = stats(
         parse_history(
             """
             0: read x -> nil             [1, 2]
@@ -25,9 +25,9 @@ def test_operations_are_counted_by_function_and_outcome() -> None:
             """
         )
     )
-    assert figures.counts == Counts(ok=3, failed=1, unknown=1)
-    assert figures.counts.total == 5
-    assert dict(figures.by_function) == {
+    assert metrics.counts == Counts(ok=3, failed=1, unknown=1)
+    assert metrics.counts.total == 5
+    assert dict(metrics.by_function) == {
         "read": Counts(ok=1, failed=1, unknown=0),
         "write": Counts(ok=1, failed=0, unknown=1),
         "cas": Counts(ok=1, failed=0, unknown=0),
@@ -47,7 +47,7 @@ def test_quantiles_are_measured_values_of_answered_operations() -> None:
 
 
 def test_a_silence_with_attempts_is_unavailability() -> None:
-    figures = stats(
+    metrics = stats(
         parse_history(
             """
             0: read x -> nil       [0.0 s, 0.1 s]
@@ -57,19 +57,19 @@ def test_a_silence_with_attempts_is_unavailability() -> None:
             """
         )
     )
-    assert figures.unavailable == (TimeSpan(Nanos(SECOND // 2), Nanos(4 * SECOND)),)
-    assert figures.unavailable[0].length == 3.5 * SECOND
+    assert metrics.unavailable == (TimeSpan(Nanos(SECOND // 2), Nanos(4 * SECOND)),)
+    assert metrics.unavailable[0].length == 3.5 * SECOND
 
 
 def test_a_call_in_flight_makes_the_whole_silence_unavailable() -> None:
-    figures = stats(
+    metrics = stats(
         parse_history("0: read x -> nil [0.0 s, 0.4 s]\n1: read x -> nil [0.2 s, 5.0 s]")
     )
-    assert figures.unavailable == (TimeSpan(Nanos(2 * SECOND // 5), Nanos(5 * SECOND)),)
+    assert metrics.unavailable == (TimeSpan(Nanos(2 * SECOND // 5), Nanos(5 * SECOND)),)
 
 
 def test_a_pause_of_the_clients_is_not_unavailability() -> None:
-    figures = stats(
+    metrics = stats(
         parse_history(
             """
             1: write x 1: unknown  [0.0 s, ?]
@@ -78,20 +78,20 @@ def test_a_pause_of_the_clients_is_not_unavailability() -> None:
             """
         )
     )
-    assert figures.unavailable == ()
+    assert metrics.unavailable == ()
 
 
 def test_a_run_that_ends_in_silence_ends_unavailable() -> None:
-    figures = stats(
+    metrics = stats(
         parse_history("0: read x -> nil [0.0 s, 0.1 s]\n0: read x: failed [0.2 s, 7.0 s]")
     )
-    assert figures.unavailable == (TimeSpan(Nanos(SECOND // 5), Nanos(7 * SECOND)),)
+    assert metrics.unavailable == (TimeSpan(Nanos(SECOND // 5), Nanos(7 * SECOND)),)
 
 
-def test_nothing_has_no_figures() -> None:
-    figures = stats(History(()))
-    assert figures.counts.total == 0
-    assert (figures.unavailable, dict(figures.latency)) == ((), {})
+def test_nothing_has_no_metrics() -> None:
+    metrics = stats(History(()))
+    assert metrics.counts.total == 0
+    assert (metrics.unavailable, dict(metrics.latency)) == ((), {})
 
 
 @pytest.mark.parametrize(

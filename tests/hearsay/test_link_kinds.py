@@ -19,7 +19,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 
 ON_LINKS = [
     kind
-    for kind, forms in SIMULATED.suffered().items()
+    for kind, forms in SIMULATED.supported().items()
     if (not is_usual(kind) or kind.startswith("calls:"))
     and any(isinstance(fault, Imposed | FlappingPrimary) for fault in faults_of(forms))
 ]

@@ -12,7 +12,7 @@ from tests.tidy.source_tree import imports, nodes
 
 PUBLIC = """
 check run Judgement JudgedRun System Node Client fault Step in_steps STEP_WORKLOADS find_program
-Model Inconsistent Choice Workload Shape option Anomaly Figure
+Model Inconsistent Choice Workload Shape option Anomaly Metric
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
 Acquire Release GenerateId Transfer Txn Send Poll Commit ListCommitted

@@ -45,7 +45,7 @@ def test_thirty_seconds_hold_six_faults_of_differing_kinds(seed: int) -> None:
 @settings(deadline=None)
 @given(
     st.integers(),
-    st.frozensets(st.sampled_from(list(STOCK.suffered(node_names(2))))),
+    st.frozensets(st.sampled_from(list(STOCK.supported(node_names(2))))),
     st.integers(2, 9),
     st.integers(1, 300 * SECOND),
 )

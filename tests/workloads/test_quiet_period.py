@@ -117,5 +117,5 @@ def test_a_stable_latency_lasts_from_the_first_proof_to_the_last_miss() -> None:
         0: read s -> [1, 2, 3] [0.9 s, 1 s]
     """)
     # 1 takes 700 ms, 2 takes 100 ms, 3 is never missed, and 4 is lost.
-    assert [figure.value for figure in stable_latencies(history)] == [100, 700, 700, 700]
+    assert [metric.value for metric in stable_latencies(history)] == [100, 700, 700, 700]
     assert not stable_latencies(history.only(range(4)))

@@ -234,7 +234,9 @@ class Misses:
         self, history: History, parts: Iterable[tuple[str, History]], model: Model[Any]
     ) -> None:
         ending = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
-        self._crashes = [fault for fault in history.suffered if effects_of(fault.kind) & ending]
+        self._crashes = [
+            fault for fault in history.effective_faults if effects_of(fault.kind) & ending
+        ]
         misses_in = partial(_outdated, model=model) if isinstance(model, CasRegister) else _missing
         self._misses: list[Miss] = []
         for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):

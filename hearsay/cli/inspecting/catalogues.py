@@ -51,7 +51,7 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
     """Print all kinds of faults, or all about the kind ``name``, for a run with options ``typed``.
 
     Raises:
-        BadInput: An option is wrong, or the system suffers no kind of that name.
+        BadInput: An option is wrong, or the system supports no kind of that name.
         EnvironmentFailure: This machine cannot make such a run at all.
     """
     options = RunOptions(seed=0, **read_options(with_defaults(typed)))
@@ -64,7 +64,7 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
     kinds = _kinds(catalogue, nodes)
     if name is not None:
         if name not in kinds:
-            raise BadInput(why_unknown(name, catalogue.suffered(nodes)))
+            raise BadInput(why_unknown(name, catalogue.supported(nodes)))
         if not kinds[name].works:
             raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
@@ -81,10 +81,10 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
 
 
 def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
-    suffered, routine = catalogue.suffered(nodes), catalogue.routine(nodes)
+    supported, routine = catalogue.supported(nodes), catalogue.routine(nodes)
     kinds = {}
     for kind, known in catalogue.kinds.items():
-        if kind not in suffered:
+        if kind not in supported:
             why = catalogue.why_not(kind, nodes)
             kinds[kind] = _Kind(kind=kind, summary=known.summary, works=False, why_not=why)
             continue
@@ -93,8 +93,8 @@ def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
             summary=known.summary,
             works=True,
             in_all=(without_variant(kind) if is_usual(kind) else kind) in routine,
-            means=tuple(dict.fromkeys(map(catalogue.means, faults_of(suffered[kind])))),
-            faults=tuple(form.describe() for form in suffered[kind]),
+            means=tuple(dict.fromkeys(map(catalogue.means, faults_of(supported[kind])))),
+            faults=tuple(form.describe() for form in supported[kind]),
             why_not="; ".join(f"without {some}" for some in catalogue.missing(kind, nodes)),
         )
     return kinds

@@ -26,7 +26,7 @@ from hearsay.report.text import (
     COLOURS,
     explanation_lines,
     failure_lines,
-    figure_lines,
+    metric_lines,
 )
 from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, history_file, is_pipe, name_of_file
 
@@ -94,7 +94,7 @@ def check_file(
             if line != UNTIMED:
                 print_error(label + line)
     else:
-        _say(judgement, [*figure_lines(judgement.figures), *last], explain, label)
+        _say(judgement, [*metric_lines(judgement.metrics), *last], explain, label)
     return judgement.exit_code
 
 

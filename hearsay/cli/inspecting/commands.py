@@ -337,7 +337,7 @@ def faults(
     ] = None,
     json: JsonOption = False,
 ) -> None:
-    """List the faults that a system suffers, or describe one."""
+    """List the faults that a system supports, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
     typed = {"system": system, "set": settings, "nodes": nodes, "network": network}

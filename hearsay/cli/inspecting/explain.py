@@ -29,12 +29,12 @@ from hearsay.library.check import check, report_of
 from hearsay.report.text import (
     explanation_lines,
     fault_lines,
-    figure_lines,
+    metric_lines,
     reason_lines,
 )
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file, is_pipe
-from hearsay.runs.verdict_file import of_verdict, read_figures, read_verdicts, sentence, word
+from hearsay.runs.verdict_file import of_verdict, read_metrics, read_verdicts, sentence, word
 
 
 def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
@@ -51,8 +51,8 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     console.print(f"{run.path}", style="bold")
     console.print(f"started {record.started}, git commit {record.commit or 'unknown'}", style="dim")
     console.print(_operation_table(history))
-    figures = {} if verdict is None else read_figures(run.verdict)
-    for line in (*figure_lines(figures), *reason_lines(reasons_of(history))):
+    metrics = {} if verdict is None else read_metrics(run.verdict)
+    for line in (*metric_lines(metrics), *reason_lines(reasons_of(history))):
         console.print(line)
     console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
     warnings = (f"warning: {it}" for it in shortfalls(record, journal.events, history))
@@ -75,7 +75,7 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
     """Return what ``--json`` says of a run, apart from the evidence for its verdict."""
     record, verdict, journal = run.read_record(), run.read_verdict(), read_journal(run.journal)
     history = history_of(journal)
-    figures = {} if verdict is None else read_figures(run.verdict)
+    metrics = {} if verdict is None else read_metrics(run.verdict)
     verdicts = {} if verdict is None else read_verdicts(run.verdict)
     counts = stats(history).counts
     return {
@@ -87,7 +87,7 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
         "notes": {name: each.note for name, each in verdicts.items() if isinstance(each, Valid)},
         "warnings": shortfalls(record, journal.events, history),
         "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
-        "figures": {name: asdict(figure) for name, figure in figures.items()},
+        "metrics": {name: asdict(metric) for name, metric in metrics.items()},
         "reasons": [asdict(reason) for reason in reasons_of(history)],
         "faults": [_fault_json(fault) for fault in history.faults],
     }

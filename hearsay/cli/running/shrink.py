@@ -91,7 +91,7 @@ def _conclude(shrunk: ShrinkResult, console: Console) -> ExitCode:
     if shrunk.best is None or shrunk.run is None or shrunk.run.directory is None:
         console.print(
             f"{after}: the failure ({shrunk.anomaly}) did not come again, so nothing was shrunk."
-            " It may be rare or mended; try more --budget, or --jobs 1 if it depends on timing.",
+            " It may be rare or fixed; try more --budget, or --jobs 1 if it depends on timing.",
             style="yellow",
         )
         return ExitCode.INCONCLUSIVE

@@ -76,7 +76,7 @@ class TraceDiagnoser:
         self._history = history
         self._traces = traces
         self._attempts = attempts
-        self._around = Surroundings(history.suffered, traces)
+        self._around = Surroundings(history.effective_faults, traces)
         self._entries: dict[int, _Entry] = {}
         self._applied: dict[int, dict[int, str]] = {}
         self._results: dict[tuple[int, int], dict[int, str]] = {}
@@ -168,7 +168,9 @@ class TraceDiagnoser:
                 missed = f"{acts.attempt(before.op)} (entry {before.index})"
                 said += f", which had not applied {missed} when asked"
         around = faults_of(
-            self._history.suffered, node, culprit.completed if asked is None else asked.departed
+            self._history.effective_faults,
+            node,
+            culprit.completed if asked is None else asked.departed,
         )
         sentences = (repeated, said, self._unlike(own), around)
         return Diagnosis("; ".join(filter(None, sentences)), (node,))

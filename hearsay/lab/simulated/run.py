@@ -13,7 +13,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive
 from hearsay.checker.base import Budget
-from hearsay.checker.figures import check_limits
+from hearsay.checker.metrics import check_limits
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.driver.planning import driver_of, fitting_schedule
 from hearsay.histories.cluster.event import Event
@@ -22,7 +22,7 @@ from hearsay.histories.history import History
 from hearsay.histories.pairing import pair
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.figures import LIMITS, figures_of
+from hearsay.judging.metrics import LIMITS, metrics_of
 from hearsay.lab.cluster.requests import GRACE_MS, policy_of, session_timeouts
 from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.executor import SimulatedRun
@@ -137,8 +137,8 @@ class Simulated:
         checks = general | checks_of_traces(self.events, self.traces, plan.world, budget)
         chosen = workload_of(plan.options)
         if limits := limits_of(chosen, plan.options.workload_options):
-            figures = figures_of(self.history(), chosen, limits, None)
-            checks[LIMITS] = lambda: check_limits(limits, figures, self.history())
+            metrics = metrics_of(self.history(), chosen, limits, None)
+            checks[LIMITS] = lambda: check_limits(limits, metrics, self.history())
         return checks
 
     def verdict(self, budget: Budget) -> Verdict:

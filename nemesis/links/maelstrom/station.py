@@ -113,7 +113,7 @@ class Station:
             self._has_forwarded = True
             self._process.note(
                 f"{self._name} sends in the name of {message.src}; such messages are delivered,"
-                f" but suffer the faults of {self._name}'s links"
+                f" but get the faults of {self._name}'s links"
             )
         early, self._early = self._early, None
         for waiting in early or ():

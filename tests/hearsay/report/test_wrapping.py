@@ -6,14 +6,14 @@ import shlex
 
 import pytest
 
-from hearsay.report.wording import in_rows, rows_of, wrap
+from hearsay.report.wording import wrap
 
 WORDS = "a read returns the value of the latest write that ended before it began"
 COMMAND = "hearsay run --system 'my own system.py' --faults kill,pause --quiet --store ../runs"
 
 
 @pytest.mark.parametrize(
-    ("start", "hang"), [("", 2), ("    ", 6), ("figures  ", 9), ("   3.5 s  n0  ", 14)]
+    ("start", "hang"), [("", 2), ("    ", 6), ("metrics  ", 9), ("   3.5 s  n0  ", 14)]
 )
 def test_rows_hang_under_the_beginning_of_their_line(start: str, hang: int) -> None:
     first, *rest = rows = wrap(start + WORDS, 40)
@@ -54,10 +54,3 @@ def test_prose_around_a_command_gets_no_backslash() -> None:
         assert "\\" not in text
         assert "hearsay check latest" in text
         assert "'hearsay docs ci'" in text
-
-
-def test_rows_are_counted_as_they_are_printed() -> None:
-    assert rows_of(["", "aaaaaa bbbbbb cccccc", "x" * 25], 10) == 1 + 3 + 3
-    assert in_rows("aaaaaa bbbbbb cccccc", 2, 10) == "aaaaaa bbbbbb…"
-    assert in_rows("x" * 25, 2, 10) == "x" * 19 + "…"
-    assert in_rows(WORDS, 2, 40) == WORDS

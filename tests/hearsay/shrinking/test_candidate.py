@@ -86,7 +86,7 @@ def test_the_loss_of_a_minority_does_not_become_the_loss_of_all(fault: Fault, ma
 @pytest.mark.parametrize("seed", deep_after(2, range(20)))
 def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: int) -> None:
     catalogue = Catalogue(unseen={})
-    kinds = tuple(catalogue.suffered(NODES))
+    kinds = tuple(catalogue.supported(NODES))
     planned = plan(
         random.Random(seed),
         kinds,

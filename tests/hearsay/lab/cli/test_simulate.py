@@ -68,7 +68,7 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     assert 1 <= len(runs) < 99999
     assert all(run.verdict.exists() for run in runs)
     assert f" {len(runs)} simulated in " in done.stdout
-    assert "Rule broken" in done.stdout, "the proof of the first failure is shown"
+    assert "Diagnosis" in done.stdout, "the proof of the first failure is shown"
     assert "Enough runs have failed; 99,99" in done.stdout
 
 

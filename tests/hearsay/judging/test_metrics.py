@@ -1,4 +1,4 @@
-"""A run's figures are shown wherever its verdict is, and limits on them can fail it."""
+"""A run's metrics are shown wherever its verdict is, and limits on them can fail it."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay import BadInput, Figure, History, Workload
+from hearsay import BadInput, History, Metric, Workload
 from hearsay.base.names import Nanos
-from hearsay.checker.figures import FigureLimit, check_limits
+from hearsay.checker.metrics import MetricLimit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.judging.figures import figures_of
-from hearsay.report.text import figure_lines
+from hearsay.judging.metrics import metrics_of
+from hearsay.report.text import metric_lines
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.workloads.options import Setting
 from tests.commands import hearsay_here
 
-LINE = "figures msgs-per-op 0.75, all-msgs-per-op 1.25, availability 0.75"
+LINE = "metrics msgs-per-op 0.75, all-msgs-per-op 1.25, availability 0.75"
 WRITE_AND_READ = [
     {"process": 0, "type": "invoke", "f": "write", "value": 1},
     {"process": 0, "type": "ok", "f": "write", "value": 1},
@@ -68,23 +68,23 @@ def output(folder: Path, *arguments: str | Path) -> str:
     return hearsay_here(*arguments, cwd=folder).stdout
 
 
-def test_figures_are_the_same_wherever_they_are_shown(tmp_path: Path) -> None:
+def test_metrics_are_the_same_wherever_they_are_shown(tmp_path: Path) -> None:
     run = stored(tmp_path)
     assert LINE in output(tmp_path, "check", run.path).splitlines()
     assert LINE in output(tmp_path, "check", run.journal).splitlines()
     assert LINE in output(tmp_path, "explain", run.path).splitlines()
     shown = [output(tmp_path, command, run.path, "--json") for command in ("check", "explain")]
     for text in (*shown, run.verdict.read_text()):
-        assert json.loads(text)["figures"]["all-msgs-per-op"]["value"] == 1.25
+        assert json.loads(text)["metrics"]["all-msgs-per-op"]["value"] == 1.25
     assert "<dt>msgs-per-op</dt><dd>0.75</dd>" in run.report.read_text()
-    assert hearsay.check(run.path).figures["msgs-per-op"] == Figure("msgs-per-op", 0.75)
+    assert hearsay.check(run.path).metrics["msgs-per-op"] == Metric("msgs-per-op", 0.75)
 
 
-def test_run_without_messages_shows_no_figures(tmp_path: Path) -> None:
+def test_run_without_messages_shows_no_metrics(tmp_path: Path) -> None:
     run = stored(tmp_path)
     run.messages.unlink()
     assert "msgs-per-op" not in output(tmp_path, "check", run.path)
-    assert "figures" not in json.loads(run.verdict.read_text())
+    assert "metrics" not in json.loads(run.verdict.read_text())
 
 
 def test_recorded_messages_are_exported_and_drawn(tmp_path: Path) -> None:
@@ -106,7 +106,7 @@ def test_limit_is_on_the_messages_between_servers(
     assert type(verdict).__name__.lower() == word
 
 
-def test_exceeded_limit_is_named_with_its_figure(tmp_path: Path) -> None:
+def test_exceeded_limit_is_named_with_its_metric(tmp_path: Path) -> None:
     done = hearsay_here("check", stored(tmp_path, "0.5").path, cwd=tmp_path)
     assert done.returncode == 1
     assert "msgs-per-op is 0.75, above the limit of 0.5 (--option msgs-per-op-max)" in done.stdout
@@ -146,8 +146,8 @@ class Measured(Workload):
         del rng
         return ()
 
-    def figures(self, history: History) -> Iterable[Figure]:
-        yield Figure("size", len(history.ops), "ops")
+    def metrics(self, history: History) -> Iterable[Metric]:
+        yield Metric("size", len(history.ops), "ops")
 
 
 @pytest.mark.parametrize(
@@ -158,27 +158,27 @@ class Measured(Workload):
         ({"delay-max": 9}, "inconclusive"),
     ],
 )
-def test_users_workload_has_figures_and_limits(options: dict[str, float], word: str) -> None:
+def test_users_workload_has_metrics_and_limits(options: dict[str, float], word: str) -> None:
     judged = hearsay.check(WRITE_AND_READ, workload=Measured(), options=options)
     assert judged.word == word
-    assert "figures size 2 ops" in str(judged)
+    assert "metrics size 2 ops" in str(judged)
 
 
-@pytest.mark.parametrize("given", [("size", 3), Figure("size", float("nan"))])
-def test_users_workload_is_blamed_for_what_is_no_figure(given: Any) -> None:
+@pytest.mark.parametrize("given", [("size", 3), Metric("size", float("nan"))])
+def test_users_workload_is_blamed_for_what_is_no_metric(given: Any) -> None:
     class Wrong(Measured):
-        def figures(self, history: History) -> Iterable[Figure]:
+        def metrics(self, history: History) -> Iterable[Metric]:
             return [given for _ in history.ops]
 
     history = hearsay.check(WRITE_AND_READ).history
-    with pytest.raises(BadInput, match=r"Wrong\.figures\(\) gave"):
-        figures_of(history, Wrong(), (), None)
+    with pytest.raises(BadInput, match=r"Wrong\.metrics\(\) gave"):
+        metrics_of(history, Wrong(), (), None)
 
 
 def test_all_exceeded_limits_are_named_at_once_and_not_rounded_away() -> None:
-    figures = {"a": Figure("a", 30.0004), "b": Figure("b", 30), "c": Figure("c", 1200, "ms")}
-    limits = [FigureLimit(option=f"{name}-max", figure=name, bound=30) for name in figures]
-    verdict = check_limits(limits, figures, hearsay.check(WRITE_AND_READ).history)
+    metrics = {"a": Metric("a", 30.0004), "b": Metric("b", 30), "c": Metric("c", 1200, "ms")}
+    limits = [MetricLimit(option=f"{name}-max", metric=name, bound=30) for name in metrics]
+    verdict = check_limits(limits, metrics, hearsay.check(WRITE_AND_READ).history)
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
         "a is 30.0004, above the limit of 30 (--option a-max);"
@@ -186,8 +186,8 @@ def test_all_exceeded_limits_are_named_at_once_and_not_rounded_away() -> None:
     )
 
 
-def test_lines_fit_80_columns_and_split_no_figure() -> None:
-    figures = {str(n): Figure(f"stable-latency-{n}", 1000 * n, "ms") for n in range(9)}
-    lines = figure_lines(figures)
+def test_lines_fit_80_columns_and_split_no_metric() -> None:
+    metrics = {str(n): Metric(f"stable-latency-{n}", 1000 * n, "ms") for n in range(9)}
+    lines = metric_lines(metrics)
     assert max(map(len, lines)) <= 80
-    assert all(any(str(figure) in line for line in lines) for figure in figures.values())
+    assert all(any(str(metric) in line for line in lines) for metric in metrics.values())

@@ -1,4 +1,4 @@
-"""Figures, which measure a run, and limits on them, which can fail it."""
+"""Metrics, which measure a run, and limits on them, which can fail it."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ LIMIT_EXCEEDED: Final = "limit exceeded"
 
 
 @dataclass(frozen=True, slots=True)
-class Figure:
-    """One number that measures a run, such as ``Figure("stable-latency-median", 380, "ms")``.
+class Metric:
+    """One number that measures a run, such as ``Metric("stable-latency-median", 380, "ms")``.
 
-    ``Workload.figures`` returns them, and ``Judgement.figures`` has those of a run.
+    ``Workload.metrics`` returns them, and ``Judgement.metrics`` has those of a run.
     """
 
     name: str
@@ -56,15 +56,15 @@ class Figure:
         return f"{self.name} {self.amount}"
 
 
-NO_FIGURES: Final[Mapping[str, Figure]] = MappingProxyType({})
+NO_METRICS: Final[Mapping[str, Metric]] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FigureLimit:
-    """The most that a figure may be, or the least if ``is_floor``; ``option`` has set it."""
+class MetricLimit:
+    """The most that a metric may be, or the least if ``is_floor``; ``option`` has set it."""
 
     option: str
-    figure: str
+    metric: str
     bound: float
     is_floor: bool = False
 
@@ -83,13 +83,13 @@ def _decimals_for(value: float) -> int:
 
 
 def check_limits(
-    limits: Sequence[FigureLimit], figures: Mapping[str, Figure], history: History
+    limits: Sequence[MetricLimit], metrics: Mapping[str, Metric], history: History
 ) -> Verdict:
-    """Return whether the ``figures`` of ``history`` keep to ``limits``, if they were measured."""
+    """Return whether the ``metrics`` of ``history`` keep to ``limits``, if they were measured."""
     broken = {
-        limit.figure: _describe_excess(limit, figures[limit.figure])
+        limit.metric: _describe_excess(limit, metrics[limit.metric])
         for limit in limits
-        if limit.figure in figures and not limit.allows(figures[limit.figure].value)
+        if limit.metric in metrics and not limit.allows(metrics[limit.metric].value)
     }
     found = []
     if too_few := broken.pop(AVAILABILITY, ""):
@@ -101,22 +101,22 @@ def check_limits(
     if found:
         return Invalid(tuple(found))
     for limit in limits:
-        if limit.figure not in figures:
-            detail = f"{limit.figure} was not measured, so --option {limit.option} is undecided"
+        if limit.metric not in metrics:
+            detail = f"{limit.metric} was not measured, so --option {limit.option} is undecided"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
     kept = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
-    return Valid(Observations(used=len(limits), what="figures"), f"within {kept}")
+    return Valid(Observations(used=len(limits), what="metrics"), f"within {kept}")
 
 
-def _describe_excess(limit: FigureLimit, figure: Figure) -> str:
-    # With too few decimals, a figure that is just beyond its limit would seem to keep to it.
-    decimals = _decimals_for(figure.value)
-    while limit.allows(round(figure.value, decimals)):
+def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
+    # With too few decimals, a metric that is just beyond its limit would seem to keep to it.
+    decimals = _decimals_for(metric.value)
+    while limit.allows(round(metric.value, decimals)):
         decimals += 1
     return (
-        f"{figure.name} is {amount(figure.value, figure.unit, decimals)},"
+        f"{metric.name} is {amount(metric.value, metric.unit, decimals)},"
         f" {'below' if limit.is_floor else 'above'} the limit of"
-        f" {amount(limit.bound, figure.unit, 9)} (--option {limit.option})"
+        f" {amount(limit.bound, metric.unit, 9)} (--option {limit.option})"
     )
 
 

@@ -1,0 +1,81 @@
+"""Measure a history, and hold its metrics to their limits."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from hearsay.base.mistakes import blaming, mistake_in, watched
+from hearsay.checker.functions import PATIENCE_PER_OP_S, PATIENCE_S
+from hearsay.checker.metrics import (
+    ALL_MSGS_PER_OP,
+    AVAILABILITY,
+    MSGS_PER_OP,
+    Metric,
+    MetricLimit,
+    check_limits,
+)
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.call import Ok
+from hearsay.histories.cluster.messages import MessageCounts
+from hearsay.histories.history import History
+from hearsay.histories.user_calls import restore_calls
+
+if TYPE_CHECKING:
+    from hearsay.workloads.base import Workload
+
+LIMITS: Final = "limits"
+"""The name of the verdict on the limits."""
+
+METRICS_MAX: Final = 100
+
+
+def metrics_of(
+    history: History,
+    chosen: Workload | None,
+    limits: Sequence[MetricLimit],
+    counts: MessageCounts | None,
+) -> dict[str, Metric]:
+    """Return the metrics of a history by name: those of its messages, and its workload's.
+
+    As in Maelstrom, every call that was invoked is an operation, also a final read.  Availability
+    is left out unless it is limited or messages were counted: the counts of outcomes tell it, too.
+
+    Raises:
+        UserCodeFailed: A user's ``Workload.metrics`` raises, hangs or returns something else.
+    """
+    if not (ops := len(history.ops)):
+        return {}
+    metrics = []
+    if counts is not None:
+        metrics.append(Metric(MSGS_PER_OP, counts.between_servers / ops))
+        metrics.append(Metric(ALL_MSGS_PER_OP, counts.in_all / ops))
+    if counts is not None or any(limit.metric == AVAILABILITY for limit in limits):
+        answered = sum(isinstance(op.outcome, Ok) for op in history.ops)
+        metrics.append(Metric(AVAILABILITY, answered / ops))
+    if chosen is not None and chosen.measures:
+        seconds = round(PATIENCE_S + PATIENCE_PER_OP_S * ops, 1)
+        metrics += watched(lambda: list(_measure(chosen, history)), "metrics()", seconds)
+    return {metric.name: metric for metric in metrics}
+
+
+def judge_limits(
+    limits: Sequence[MetricLimit], metrics: Mapping[str, Metric], history: History
+) -> dict[str, Verdict]:
+    """Return the verdict on ``limits`` under its name; nothing if there are none."""
+    return {LIMITS: check_limits(limits, metrics, history)} if limits else {}
+
+
+def _measure(chosen: Workload, history: History) -> Iterator[Metric]:
+    what = f"{type(chosen).__name__}.metrics()"
+    with blaming(what, chosen.metrics):
+        given: list[object] = [*islice(chosen.metrics(restore_calls(history, chosen)), METRICS_MAX)]
+    for each in given:
+        match each:
+            case Metric(str(), int() | float(), str()) if math.isfinite(each.value):
+                yield Metric(each.name, float(each.value), each.unit)
+            case _:
+                wanted = 'a Metric("name", 1.5, "ms") with a finite value'
+                raise mistake_in(chosen.metrics, f"{what} gave {each!r:.80}, not {wanted}")
