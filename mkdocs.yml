@@ -47,53 +47,52 @@ validation:
     unrecognized_links: warn
 nav:
   - Start here: index.md
-  - Installing: install.md
-  - Your system:
-      - Tutorial: tutorial.md
-      - Describing your system: your-own-system.md
-      - Nodes that run elsewhere: elsewhere.md
-      - Faults: faults.md
-      - Invariants of a replicated log: invariants.md
-      - How to read a report: report.md
-      - From Python and pytest: library.md
-      - Coming from Maelstrom: maelstrom.md
-      - Real databases:
-          - Track record: track-record.md
+  - Tutorial:
+      - install.md
+      - tutorial.md
+  - How-to guides:
+      - your-own-system.md
+      - elsewhere.md
+      - faults.md
+      - report.md
+      - campaigns.md
+      - ci.md
+      - dask.md
+      - library.md
+      - invariants.md
+      - histories.md
+      - maelstrom.md
+      - cluster.md
+  - Reference:
+      - commands.md
+      - reference.md
+      - glossary.md
+      - linearizability.md
+      - transactions.md
+      - Databases:
           - Overview: databases/index.md
           - databases/etcd.md
-          - databases/postgres.md
           - databases/mariadb.md
           - databases/galera.md
           - databases/mongodb.md
           - databases/nats.md
+          - databases/postgres.md
           - databases/pysyncobj.md
           - databases/rabbitmq.md
           - databases/redis.md
           - databases/valkey_cluster.md
           - databases/zookeeper.md
-          - Bugs that we found:
-              - findings/nats.md
-              - findings/pysyncobj.md
-              - findings/valkey.md
-              - findings/zookeeper.md
-  - Histories:
-      - Formats: histories.md
-      - Linearizability: linearizability.md
-      - Transactions: transactions.md
-  - Nights:
-      - Campaigns: campaigns.md
-      - Every night in CI: ci.md
-      - Many machines with Dask: dask.md
-  - Reference:
-      - Every command: commands.md
-      - Python names: reference.md
-      - Glossary: glossary.md
-      - Performance: performance.md
-      - Changing Hearsay: changing.md
-  - The built-in cluster:
-      - Using it: cluster.md
-      - The protocol: protocol.md
-      - The bug zoo: zoo.md
-      - How runs are chosen: exploration.md
-      - Trying every schedule: exhaustive.md
-      - Gossip, measured: gossip.md
+      - track-record.md
+      - Write-ups of bugs:
+          - findings/nats.md
+          - findings/pysyncobj.md
+          - findings/valkey.md
+          - findings/zookeeper.md
+      - performance.md
+      - limitations.md
+  - Internals:
+      - injection.md
+      - protocol.md
+      - exploration.md
+      - zoo.md
+      - changing.md

@@ -110,8 +110,8 @@ def browser(session: nox.Session) -> None:
 def databases(session: nox.Session) -> None:
     """Repeat the track record, and further trials of databases and Maelstrom's challenges.
 
-    Arguments are names of systems, or rows of the track record: only these are tested.  Each server
-    is installed when it is first needed.
+    Arguments are names of systems or of findings: only these are tested.  Each server is
+    installed when it is first needed.
     """
     extras = nox.project.load_toml("pyproject.toml")["project"]["optional-dependencies"]
     databases = sorted({system.partition("_")[0] for system in SYSTEMS} & extras.keys())

@@ -163,7 +163,7 @@ def main(
     ] = None,
     scale: Annotated[float, typer.Option(help="Factor for all durations and sizes.")] = 1.0,
 ) -> None:
-    """Print the table at the top of docs/performance.md, line by line."""
+    """Print the measurements for the first table of docs/performance.md, line by line."""
     if unknown := [name for name in rows or () if name not in ROWS]:
         raise typer.BadParameter(f"no row is named {unknown[0]}; there are {', '.join(ROWS)}")
     print("| what | measured | wanted |\n|---|---|---|", flush=True)

@@ -6,7 +6,6 @@ import json
 import shlex
 import signal
 import subprocess
-from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -19,8 +18,8 @@ from hearsay.base.files import replace_file
 from hearsay.base.wall_clock import monotonic_seconds, utc_now
 from tests.commands import command
 from tests.databases import record
-from tests.databases.page import PAGE, page_of
-from tests.databases.record import Hunted, Search, Tries
+from tests.databases.page import pages_of
+from tests.databases.record import Search, Tries
 from tests.databases.servers import environment_for
 from tests.databases.trial import (
     STORES,
@@ -36,14 +35,14 @@ from tests.processes import ROOT
 
 LOG: Final = STORES / "log.txt"
 
-Names = Annotated[list[str] | None, typer.Argument(help="Rows or systems; by default, all.")]
-Write = Annotated[bool, typer.Option(help="Put the figures into track_record.toml and its page.")]
+Names = Annotated[list[str] | None, typer.Argument(help="Findings or systems; by default, all.")]
+Write = Annotated[bool, typer.Option(help="Put the results into track_record.toml and the pages.")]
 
 app = typer.Typer(add_completion=False, help=f"Measure the track record; {LOG} gets each result.")
 
 
 @app.command()
-def rows(
+def findings(
     names: Names = None,
     *,
     tries: int = 3,
@@ -61,17 +60,17 @@ def rows(
 
     pool = ThreadPoolExecutor(jobs)
     started = {
-        finding.row: [
-            [pool.submit(run, f"row {finding.row}{name}", trial) for _ in range(tries)]
+        finding.name: [
+            [pool.submit(run, finding.name + name, trial) for _ in range(tries)]
             for name, trial in (("", trial_of(finding)), (", control", control_of(finding)))
         ]
         for finding in record.read().findings(names or [])
     }
     try:
-        for row, (runs, controls) in started.items():
+        for name, (runs, controls) in started.items():
             seconds = sorted(run.result().seconds for run in runs if run.result().is_expected)
             valid = sum(run.result().is_expected for run in controls)
-            _note(row, Tries(runs=tries, seconds=tuple(seconds), valid=valid), write=write)
+            _note(name, Tries(runs=tries, seconds=tuple(seconds), valid=valid), write=write)
     finally:
         pool.shutdown(cancel_futures=True)
 
@@ -94,35 +93,15 @@ def campaigns(names: Names = None, *, seconds: int = 300, write: Write = False) 
                     if ran["run"]
                 )
             search = Search(is_found=is_found, seconds=round(monotonic_seconds() - start))
-        if is_found or _verdicts(store):
-            _note(finding.row, search, write=write)
+        if is_found or _runs(store):
+            _note(finding.name, search, write=write)
 
 
 @app.command()
-def hunts(
-    names: Annotated[list[str] | None, typer.Argument(help="Systems; by default, all.")] = None,
-    *,
-    minutes: int = 20,
-    jobs: Annotated[int, typer.Option(help="Runs at a time; 0 fills the machine.")] = 0,
-    write: Write = False,
-) -> None:
-    """Run each hunt's campaign for MINUTES, and count the verdicts."""
-    for hunt in record.read().hunt:
-        if names and record.system_of(hunt.campaign) not in names:
-            continue
-        settings = f"{hunt.campaign} --jobs {jobs}"
-        with _campaign(hunt.server, settings, minutes * 60) as (process, store):
-            start = monotonic_seconds()
-            process.wait()
-        spent = min(minutes, round((monotonic_seconds() - start) / 60))
-        if verdicts := _verdicts(store):
-            _note(hunt.key, Hunted(minutes=spent, verdicts=verdicts), write=write)
-
-
-@app.command()
-def page() -> None:
-    """Bring docs/track-record.md up to date."""
-    replace_file(PAGE, page_of(record.read()).encode())
+def pages() -> None:
+    """Bring the track record and the pages of the databases up to date."""
+    for page, text in pages_of(record.read()).items():
+        replace_file(page, text.encode())
 
 
 @contextmanager
@@ -156,17 +135,11 @@ def _runs(store: Path) -> list[dict[str, Any]]:
     return [one for one in map(json.loads, whole_lines) if one["type"] == "Ran"]
 
 
-def _verdicts(store: Path) -> dict[str, int]:
-    if not (runs := _runs(store)):
-        _log("    it made no run, so there is nothing to record")
-    return dict(Counter(ran["verdict"] for ran in runs).most_common())
-
-
-def _note(key: int | str, figures: Tries | Search | Hunted, *, write: bool) -> None:
-    _log(f"{key}: {figures}")
+def _note(name: str, result: Tries | Search, *, write: bool) -> None:
+    _log(f"{name}: {result}")
     if write:
-        record.write(key, figures)
-        page()
+        record.write(name, result)
+        pages()
 
 
 def _log(text: str) -> None:

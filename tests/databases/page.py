@@ -1,90 +1,99 @@
-"""Make the part of ``docs/track-record.md`` that comes from ``track_record.toml``."""
+"""Make the parts of the documentation that come from ``track_record.toml``.
+
+The track record has one line for each finding, and the page of its database has the details.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
-from statistics import median_low
+from pathlib import Path
 from typing import Final
 
-from tests.databases.record import Finding, Hunt, Note, Record, Server
+from tests.databases.record import Finding, Record, Server, system_of
 from tests.tidy.source_tree import ROOT
 
 PAGE: Final = ROOT / "docs" / "track-record.md"
 _BEGIN, _END = "<!-- record: begin -->\n", "<!-- record: end -->\n"
-_UNMEASURED: Final = "not measured"
+_HEADINGS: Final = {
+    "new": "New bugs",
+    "known": "Known bugs reproduced",
+    "limit": "Documented limits",
+}
 
 
-def page_of(record: Record) -> str:
-    """Return the text that the page should have."""
-    before, rest = PAGE.read_text(encoding="utf-8").split(_BEGIN)
-    return "\n".join((before + _BEGIN, "\n\n".join(_parts(record)), "", _END + rest.split(_END)[1]))
+def pages_of(record: Record) -> dict[Path, str]:
+    """Return the text that each page should have."""
+    parts = {PAGE: list(_overview(record))}
+    for finding in record.finding:
+        parts.setdefault(_page_of(finding), []).extend(_details(record, finding))
+    return {page: _filled(page, paragraphs) for page, paragraphs in parts.items()}
 
 
-def _parts(record: Record) -> Iterator[str]:
-    """Yield the headings, tables and paragraphs."""
-    findings = record.findings([])
-    yield "## Findings"
-    yield _table(
-        ("row", "system", "finding", "found", "after", "control valid", "campaign"),
-        (_summary(record, finding) for finding in findings),
+def _filled(page: Path, paragraphs: Iterable[str]) -> str:
+    before, rest = page.read_text(encoding="utf-8").split(_BEGIN)
+    return "\n".join((before + _BEGIN, "\n\n".join(paragraphs), "", _END + rest.split(_END)[1]))
+
+
+def _page_of(finding: Finding) -> Path:
+    """Return the page of a finding's database; ``etcd_lock`` is on the page of ``etcd``."""
+    page = PAGE.parent / "databases" / f"{system_of(finding.command)}.md"
+    return page if page.exists() else page.with_stem(page.stem.partition("_")[0])
+
+
+def _overview(record: Record) -> Iterator[str]:
+    for group, heading in _HEADINGS.items():
+        rows = [
+            (one.server, _link(one), one.source, f"`nox -s databases -- {one.name}`")
+            for one in record.finding
+            if one.group == group
+        ]
+        rows += [
+            (one.server, one.title, one.source, one.repeat)
+            for one in record.sighting
+            if one.group == group
+        ]
+        lines = (f"| {record.servers[key].name} | {' | '.join(cells)} |" for key, *cells in rows)
+        yield f"## {heading}"
+        yield "\n".join(("| system | finding | source | command |", "|---|---|---|---|", *lines))
+    searches = record.measured.searches.values()
+    yield (
+        "A campaign of five minutes, given only the system and its settings, found"
+        f" {sum(search.is_found for search in searches)} of the {len(searches)} findings for which"
+        " it was tried."
     )
-    for finding in findings:
-        yield from _details(record, finding)
-    yield from _notes("Not reproduced", record, record.not_reproduced)
-    yield "## Hunts"
-    yield "A hunt is a campaign against a system in its safest settings."
-    yield _table(
-        ("system", "`hearsay campaign`", "minutes", "runs", "what came of it"),
-        (_hunt(record, hunt) for hunt in record.hunt),
-    )
-    yield from _notes("Open leads", record, record.lead)
 
 
-def _summary(record: Record, finding: Finding) -> tuple[str, ...]:
-    found, after, valid = _UNMEASURED, "", ""
-    if tries := record.measured.tries.get(finding.row):
-        found, valid = (f"{count} of {tries.runs}" for count in (len(tries.seconds), tries.valid))
-        known = [seconds for seconds in tries.seconds if seconds]
-        after = f"{median_low(known)} s" if known else ""
-    campaign = _UNMEASURED if finding.campaign else "not tried"
-    if search := record.measured.searches.get(finding.row):
-        campaign = f"{'found' if search.is_found else 'missed'} in {search.seconds} s"
-    title = f"[{finding.title}](#row-{finding.row})"
-    name = record.servers[finding.server].name
-    return str(finding.row), name, title, found, after, valid, campaign
+def _link(finding: Finding) -> str:
+    anchor = re.sub(r"[^\w\- ]", "", finding.title.lower()).replace(" ", "-")
+    return f"[{finding.title}](databases/{_page_of(finding).name}#{anchor})"
 
 
 def _details(record: Record, finding: Finding) -> Iterator[str]:
-    yield f"### Row {finding.row}"
-    yield f"**{finding.title}.** {finding.story.strip()}"
-    facts = [f"System: {_origin(record.servers[finding.server])}", f"Source: {finding.source}"]
-    if finding.history:
-        own = finding.workload and f", to be checked with `--workload '{finding.workload}'`"
-        facts.append(f"Report: [a recorded run](databases/histories/{finding.history}){own}")
-    yield "\n".join(f"- {fact.strip()}" for fact in facts)
+    source = finding.source.replace("](findings/", "](../findings/")
+    yield f"## {finding.title}"
+    yield f"{' '.join(finding.story.split())} Source: {source}."
     other = record.servers.get(finding.control_server)
-    lines = [
-        f"hearsay run {finding.command}",
-        f"# The control, with {_origin(other)}:".replace("`", "") if other else "# The control:",
-        f"hearsay run {finding.control}",
-    ]
-    if finding.campaign:
-        lines += "# The campaign:", f"hearsay campaign {finding.campaign} --budget 5m"
-    yield "\n".join(("<!-- not tested -->", "```sh", *lines, "```"))
-
-
-def _hunt(record: Record, hunt: Hunt) -> tuple[str, ...]:
-    minutes, runs = "", "not run"
-    if hunted := record.measured.hunted.get(hunt.key):
-        minutes = str(hunted.minutes)
-        runs = ", ".join(f"{count} {verdict}" for verdict, count in hunted.verdicts.items())
-    return record.servers[hunt.server].name, f"`{hunt.campaign}`", minutes, runs, hunt.result
-
-
-def _notes(heading: str, record: Record, notes: tuple[Note, ...]) -> Iterator[str]:
-    yield f"## {heading}"
-    items = (f"- **{record.servers[note.server].name}.** {_line(note.text)}" for note in notes)
-    yield "\n".join(items) or "None."
+    yield "\n".join(
+        (
+            "```sh",
+            f"# {_origin(record.servers[finding.server])}:",
+            f"hearsay run {finding.command}",
+            f"# The control, with {_origin(other)}:" if other else "# The control:",
+            f"hearsay run {finding.control}",
+            "```",
+        )
+    )
+    facts = []
+    if tries := record.measured.tries.get(finding.name):
+        facts.append(
+            f"{len(tries.seconds)} of {tries.runs} runs showed it, and {tries.valid} of"
+            f" {tries.runs} controls were valid."
+        )
+    if finding.history:
+        own = finding.workload and f" (check it with `--workload '{finding.workload}'`)"
+        facts.append(f"See [a recorded run](histories/{finding.history}){own}.")
+    yield " ".join(facts)
 
 
 def _origin(server: Server) -> str:
@@ -93,14 +102,5 @@ def _origin(server: Server) -> str:
         "conda-forge": server.conda,
         "PyPI": server.pypi,
     }
-    packages = (f"`{names}` from {source}" for source, names in sources.items() if names)
+    packages = (f"{names} from {source}" for source, names in sources.items() if names)
     return f"{server.name} ({', '.join(packages)})"
-
-
-def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
-    lines = (head, ("---",) * len(head), *rows)
-    return "\n".join(f"| {' | '.join(map(_line, cells))} |" for cells in lines)
-
-
-def _line(text: str) -> str:
-    return " ".join(text.split())

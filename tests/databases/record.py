@@ -10,7 +10,7 @@ import fcntl
 import json
 import shlex
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 from msgspec import Struct
@@ -21,6 +21,9 @@ _DIVIDER: Final = "writes everything below this line.\n"
 MISS_CHANCE: Final = 0.01
 """The chance that we accept for a finding to stay hidden in all its tries."""
 TRIES_MAX: Final = 40
+
+Group = Literal["new", "known", "limit"]
+"""A new bug, a known bug, or a documented limit."""
 
 
 class _Entry(Struct, frozen=True, forbid_unknown_fields=True):
@@ -40,6 +43,8 @@ class Finding(_Entry, frozen=True, kw_only=True):
     """A violation that Hearsay has found.
 
     Attributes:
+        name: Selects it in ``nox -s databases -- NAME``.
+        group: Its section of the track record.
         server: A key of ``Record.servers``.
         title: What goes wrong, in a few words.
         source: Where it was published or is documented.
@@ -54,7 +59,8 @@ class Finding(_Entry, frozen=True, kw_only=True):
         workload: The ``--workload`` that checks that file, unless it is a stock one.
     """
 
-    row: int
+    name: str
+    group: Group
     server: str
     title: str
     source: str
@@ -69,23 +75,14 @@ class Finding(_Entry, frozen=True, kw_only=True):
     workload: str = ""
 
 
-class Hunt(_Entry, frozen=True, kw_only=True):
-    """A campaign against safe settings; ``result`` explains the runs that were not valid."""
+class Sighting(_Entry, frozen=True, kw_only=True):
+    """A finding that has no trial and no control; ``repeat`` says how to see it again."""
 
+    group: Group
     server: str
-    campaign: str
-    result: str = ""
-
-    @property
-    def key(self) -> str:
-        return f"{self.server} {self.campaign}"
-
-
-class Note(_Entry, frozen=True, kw_only=True):
-    """Something that was not reproduced, with the reason; or a lead that is still open."""
-
-    server: str
-    text: str
+    title: str
+    source: str
+    repeat: str
 
 
 class Tries(_Entry, frozen=True, kw_only=True):
@@ -121,19 +118,11 @@ class Search(_Entry, frozen=True, kw_only=True):
     seconds: int
 
 
-class Hunted(_Entry, frozen=True, kw_only=True):
-    """The length of a hunt, and the number of its runs by their verdict."""
-
-    minutes: int
-    verdicts: dict[str, int]
-
-
 class Measured(_Entry, frozen=True, kw_only=True):
-    """The figures: ``tries`` and ``searches`` by row, ``hunted`` by ``Hunt.key``."""
+    """The results of the findings, by their names."""
 
-    tries: dict[int, Tries] = {}
-    searches: dict[int, Search] = {}
-    hunted: dict[str, Hunted] = {}
+    tries: dict[str, Tries] = {}
+    searches: dict[str, Search] = {}
 
 
 class Record(_Entry, frozen=True, kw_only=True):
@@ -141,17 +130,15 @@ class Record(_Entry, frozen=True, kw_only=True):
 
     servers: dict[str, Server]
     finding: tuple[Finding, ...] = ()
-    hunt: tuple[Hunt, ...] = ()
-    not_reproduced: tuple[Note, ...] = ()
-    lead: tuple[Note, ...] = ()
+    sighting: tuple[Sighting, ...] = ()
     measured: Measured = Measured()
 
     def findings(self, names: list[str]) -> list[Finding]:
-        """Return the findings with these rows or systems, or all if there are no names."""
+        """Return the findings with these names or systems, or all if there are no names."""
         return [
             finding
-            for finding in sorted(self.finding, key=lambda finding: finding.row)
-            if not names or {str(finding.row), system_of(finding.command)} & {*names}
+            for finding in self.finding
+            if not names or {finding.name, system_of(finding.command)} & {*names}
         ]
 
 
@@ -164,15 +151,14 @@ def read(path: Path = FILE) -> Record:
     return msgspec.toml.decode(path.read_bytes(), type=Record)
 
 
-def write(key: int | str, figures: Tries | Search | Hunted, path: Path = FILE) -> None:
-    """Replace the figures of one row or hunt; other processes may do so at the same time."""
-    table = {Tries: "tries", Search: "searches", Hunted: "hunted"}[type(figures)]
-    name = f"{table}.{_toml(key)} = "
+def write(finding: str, result: Tries | Search, path: Path = FILE) -> None:
+    """Replace one result of a finding; other processes may do so at the same time."""
+    name = f"{'tries' if isinstance(result, Tries) else 'searches'}.{_toml(finding)} = "
     with path.open("r+", encoding="utf-8") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         written, divider, measured = file.read().partition(_DIVIDER)
         lines = [line for line in measured.splitlines()[1:] if not line.startswith(name)]
-        lines = sorted([*lines, name + _toml(msgspec.to_builtins(figures))])
+        lines = sorted([*lines, name + _toml(msgspec.to_builtins(result))])
         file.seek(0)
         file.write("\n".join([f"{written}{divider}[measured]", *lines, ""]))
         file.truncate()

@@ -1,7 +1,7 @@
 """Test the databases that come with Hearsay, and compare each verdict with the known one.
 
 ``nox -s databases`` runs this: the findings of the track record with their controls, and the
-further trials below.  Arguments are names of systems, or rows of the track record: only these run.
+further trials below.  Arguments are names of systems or of findings: only these run.
 """
 
 from __future__ import annotations
@@ -145,18 +145,18 @@ TRIALS: Final = (
 
 
 def trials(names: list[str]) -> list[Trial]:
-    """Return the trials of these systems or rows, or all if there are no names."""
+    """Return the trials of these systems or findings, or all if there are no names."""
     known = record.read()
     chosen = [trial for trial in TRIALS if not names or trial.system in names]
     for finding in known.findings(names):
-        chosen += trial_of(finding, known.measured.tries.get(finding.row)), control_of(finding)
+        chosen += trial_of(finding, known.measured.tries.get(finding.name)), control_of(finding)
     return chosen
 
 
 def main(names: list[str]) -> bool:
     """Run the trials that ``names`` choose, and return whether all came out as expected."""
     if not (chosen := trials(names)):
-        print(f"no trial has the system or row {' or '.join(names)}")
+        print(f"there is no system or finding named {' or '.join(names)}")
         return False
     with ThreadPoolExecutor(AT_ONCE) as pool:
         light = list(pool.map(passes, [trial for trial in chosen if trial.is_light]))

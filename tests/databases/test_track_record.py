@@ -1,4 +1,4 @@
-"""The track record's file, its page and the nightly workflow agree, and its runner is strict."""
+"""The track record's file, its pages and the nightly workflow agree, and its runner is strict."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.databases import record, run
-from tests.databases.page import PAGE, page_of
-from tests.databases.record import Hunted, Tries
+from tests.databases.page import PAGE, pages_of
+from tests.databases.record import Search, Tries
 from tests.databases.servers import Unavailable
 from tests.databases.trial import Result, Trial, first_shown
 from tests.golden_files import GoldenFiles
@@ -23,12 +23,22 @@ MISS = Result(is_expected=False, is_miss=True, seconds=0, said="")
 ERROR = Result(is_expected=False, is_miss=False, seconds=0, said="")
 
 
-def test_the_page_is_current(golden: GoldenFiles) -> None:
-    golden.check(PAGE, page_of(RECORD))
+@pytest.mark.parametrize("page", pages_of(RECORD), ids=lambda page: page.name)
+def test_the_page_is_current(golden: GoldenFiles, page: Path) -> None:
+    golden.check(page, pages_of(RECORD)[page])
 
 
-def test_each_finding_has_its_own_row_and_what_it_names_exists() -> None:
-    assert len({finding.row for finding in RECORD.finding}) == len(RECORD.finding)
+def test_each_command_of_the_track_record_runs_one_finding_and_its_control() -> None:
+    names = re.findall(r"\| `nox -s databases -- (\S+)`", PAGE.read_text(encoding="utf-8"))
+    assert sorted(names) == sorted(finding.name for finding in RECORD.finding)
+    for finding in RECORD.finding:
+        trials = [(trial.arguments, trial.found) for trial in run.trials([finding.name])]
+        assert trials == [(finding.command, finding.found), (finding.control, "")]
+
+
+def test_what_each_finding_names_exists() -> None:
+    names = {finding.name for finding in RECORD.finding}
+    assert {*RECORD.measured.tries, *RECORD.measured.searches} <= names
     for finding in RECORD.finding:
         assert (finding.control_server or finding.server) in RECORD.servers
         assert (PAGE.parent / "databases" / "histories" / finding.history).exists()
@@ -41,15 +51,15 @@ def test_the_nightly_workflow_runs_every_system() -> None:
     assert {trial.system for trial in run.trials([])} <= set(listed)
 
 
-def test_figures_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
+def test_results_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
     shutil.copy(record.FILE, file := tmp_path / "record.toml")
-    hunted, tries = Hunted(minutes=2, verdicts={"valid": 9}), Tries(runs=2, seconds=(7,), valid=2)
-    record.write(99, Tries(runs=1, seconds=(), valid=0), file)
-    record.write('a "hunt"', hunted, file)
-    record.write(99, tries, file)
+    search, tries = Search(is_found=True, seconds=9), Tries(runs=2, seconds=(7,), valid=2)
+    record.write("new", Tries(runs=1, seconds=(), valid=0), file)
+    record.write('a "name"', search, file)
+    record.write("new", tries, file)
     measured = record.read(file).measured
-    assert measured.tries == {**RECORD.measured.tries, 99: tries}
-    assert measured.hunted['a "hunt"'] == hunted
+    assert measured.tries == {**RECORD.measured.tries, "new": tries}
+    assert measured.searches['a "name"'] == search
     assert set(record.FILE.read_text().splitlines()) < set(file.read_text().splitlines())
 
 

@@ -1,4 +1,4 @@
-"""The page on faults lists all that exist. ``pytest --rewrite`` updates it."""
+"""The page on faults lists all kinds. ``pytest --rewrite`` updates it."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from typing import get_args
 
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.kinds import FAULT_KINDS, is_usual
+from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.links.conditions import Condition
 from hearsay.nemesis.toml_schedule import read
 from tests.fake_system import node_names
@@ -19,11 +19,8 @@ BEGIN, END = "<!-- kinds: begin -->\n", "<!-- kinds: end -->\n"
 
 
 def table() -> str:
-    rows = ["| kind | variant | what happens |", "|---|---|---|"]
-    for name, known in FAULT_KINDS.items():
-        variant = f"**`{name}`**" if is_usual(name) else f"`{name}`"
-        names = f" | {variant}" if ":" in name else f" `{name}` |"
-        rows.append(f"|{names} | {known.summary} |")
+    rows = ["| kind | what happens |", "|---|---|"]
+    rows += (f"| `{name}` | {it.summary} |" for name, it in FAULT_KINDS.items() if ":" not in name)
     return "\n".join(rows) + "\n"
 
 
@@ -35,7 +32,7 @@ def test_every_kind_stands_on_the_page(golden: GoldenFiles) -> None:
 
 
 def test_the_schedule_on_the_page_is_one() -> None:
-    links, crash, example, events = re.findall(
+    example, events, links, crash = re.findall(
         r"```toml\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL
     )
     described = read(example, NODES).describe().splitlines()

@@ -10,9 +10,7 @@ import pytest
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.golden_files import GoldenFiles
-from tests.zoo.command import SHRUNK, read_steps
-from tests.zoo.live_bug_hunt import why_not_live
-from tests.zoo.page import ELSEWHERE, MISSED, Hunted, zoo_page
+from tests.zoo.page import ELSEWHERE, MISSED, zoo_page
 
 PAGE = Path(__file__).parents[2] / "docs" / "zoo.md"
 HUNTS = PAGE.with_suffix(".json")
@@ -71,30 +69,15 @@ def test_every_bug_is_wrong_in_something(name: str) -> None:
 
 
 def test_the_page_says_what_the_catalogue_does(golden: GoldenFiles) -> None:
-    not_live = {name: why for name, mutant in CATALOGUE.items() if (why := why_not_live(mutant))}
-    golden.check(PAGE, zoo_page(read_steps(SHRUNK), hunted(), not_live))
+    golden.check(PAGE, zoo_page())
 
 
 def test_the_catalogue_believes_what_the_hunts_have_shown() -> None:
-    for name, shown in hunted().items():
-        assert CATALOGUE[name].random == (2 * shown.caught >= shown.hunts), name
+    """Compare it with the results of ``nox -s zoo -- --json docs/zoo.json``."""
+    for row in json.loads(HUNTS.read_text()):
+        if (name := row["bug"]) in CATALOGUE:
+            assert CATALOGUE[name].random == (2 * row["caught"] >= len(row["hunts"])), name
 
 
 def test_of_every_bug_that_hunts_miss_it_is_said_why() -> None:
     assert set(MISSED) == {name for name, mutant in CATALOGUE.items() if not mutant.random}
-
-
-def hunted() -> dict[str, Hunted]:
-    """Read the results of ``nox -s zoo -- --json docs/zoo.json``."""
-    rows = json.loads(HUNTS.read_text())
-    return {
-        row["bug"]: Hunted(
-            hunts=len(row["hunts"]),
-            caught=row["caught"],
-            runs=row["runs"],
-            cpu_s=row["cpu_s"],
-            found=tuple(row["found"]),
-        )
-        for row in rows
-        if row["bug"] in CATALOGUE
-    }

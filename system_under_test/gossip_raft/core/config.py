@@ -32,7 +32,7 @@ class Heartbeats(Enum):
 
     ``GOSSIP``: every node sends what it knows to ``fanout`` others. ``PLAIN``: the leader sends to
     all, and a message describes only its sender. ``PLAIN`` exists as a baseline to compare gossip
-    with ('hearsay docs gossip').
+    with ('hearsay docs protocol').
     """
 
     GOSSIP = "gossip"

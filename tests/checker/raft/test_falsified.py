@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import random
-from itertools import dropwhile, islice
-from pathlib import Path
+from itertools import islice
 from typing import Final, get_args
 
 import pytest
@@ -18,7 +17,6 @@ from tests.checker.raft.falsify import Falsified, Run, falsify
 from tests.checker.raft.lies import LIES
 from tests.checker.raft.scripts import found
 from tests.checker.raft.unseen_lies import UNSEEN
-from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 GOOD: Final = Campaign(
@@ -29,8 +27,6 @@ GOOD: Final = Campaign(
 SEEDS: Final = (0, 2, 6, 7, 8)
 PLACES: Final = 2
 """The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
-PAGE: Final = Path(__file__).parents[3] / "docs" / "protocol.md"
-TABLE: Final = "| lie | why no invariant sees it |\n|---|---|\n"
 
 
 @pytest.fixture(scope="module")
@@ -95,12 +91,3 @@ def test_there_is_a_lie_about_every_field_of_every_event(runs: tuple[Run, ...]) 
                         if getattr(event, field) != getattr(true, field)
                     }
     assert not missing, "add lies about these fields to lies.py, or to unseen_lies.py"
-
-
-def test_the_page_lists_the_lies_that_no_invariant_can_see(golden: GoldenFiles) -> None:
-    page = PAGE.read_text(encoding="utf-8")
-    before, table, after = page.partition(TABLE)
-    assert table, "docs/protocol.md has no table of lies"
-    rows = "".join(f"| {says} | {lie.rule} |\n" for says, lie in UNSEEN.items())
-    rest = dropwhile(lambda line: line.startswith("|"), after.splitlines(keepends=True))
-    golden.check(PAGE, "".join((before, table, rows, *rest)))

@@ -1,7 +1,4 @@
-"""Falsifications of single trace events that no invariant detects, each with the reason why.
-
-``docs/protocol.md`` lists them.
-"""
+"""Falsifications of single trace events that no invariant detects, each with the reason why."""
 
 from __future__ import annotations
 
