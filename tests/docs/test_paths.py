@@ -9,16 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.test_pages import PAGES
+from tests.docs.shell import PAGES
 from tests.processes import ROOT
 from tests.tidy.source_tree import PACKAGES
 
 _PATH = re.compile(r"`(?P<path>(?:[\w-]+/)+(?:[\w-]+\.(?:py|js|html|txt|json|toml|md))?)`")
 MADE_BY_RUNS = ("cluster-data", "runs")
-MADE_BY_READERS = {
-    "histories/formats/csv_lines.py",
-    "tests/zoo/transcripts/two-are-enough.txt",
-}
+MADE_BY_READERS = {"tests/zoo/transcripts/two-are-enough.txt"}
 """The files that the recipes of docs/changing.md tell the reader to write."""
 
 

@@ -1,0 +1,143 @@
+"""The commands in the documentation work: ``shell.py`` says how a page declares what to expect."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+import typer.main
+
+from hearsay.cli.main import app
+from tests.commands import hearsay, hearsay_here
+from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, steps_of
+from tests.processes import ROOT, TIMEOUT_S
+
+STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate"})
+"""The commands that get a process of their own; the others run in the test's, which is quicker."""
+LINKED = ("campaigns", "docs", "examples", "tests")
+"""The folders of a clone that commands may name."""
+_IN_PROSE = re.compile(r"`(hearsay [a-z][^`]*)`")
+
+
+def name_of(page: Path) -> str:
+    return page.relative_to(ROOT).as_posix()
+
+
+def execute(words: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[str]:
+    match words:
+        case (*command, ">", file):
+            done = execute(tuple(command), folder)
+            (folder / file).write_text(done.stdout, encoding="utf-8")
+            return done
+        case ("hearsay", *arguments):
+            return (hearsay if arguments[0] in STARTING else hearsay_here)(*arguments, cwd=folder)
+        case ("nox", *_) if not (folder / "noxfile.py").exists():
+            shutil.copy(ROOT / "noxfile.py", folder)
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    return subprocess.run(
+        words,
+        cwd=folder,
+        env={**os.environ, "PATH": path, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+        check=False,
+    )
+
+
+def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[str]:
+    """Run a command; a live run that must fail gets three tries, since timing can hide a bug."""
+    done = execute(words := shortened(command.words), folder)
+    for _ in range(2):
+        if words[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0):
+            done = execute(words, folder)
+    return done
+
+
+@cache
+def command_tree() -> Any:
+    return typer.main.get_command(app)
+
+
+def parse(arguments: Sequence[str], *, values: bool) -> None:
+    """Raise if a command or option is unknown; with ``values``, also parse the arguments."""
+    command, rest = command_tree(), list(arguments)
+    while rest and hasattr(command, "commands") and not rest[0].startswith("-"):
+        command = command.commands[rest.pop(0)]
+    if values:
+        with suppress(typer.Exit):  # After --help.
+            command.make_context("hearsay", rest)
+    else:
+        known = {name for parameter in command.params for name in parameter.opts}
+        assert {word for word in rest if word.startswith("--")} <= {*known, "--help"}, arguments
+
+
+@pytest.mark.deep
+@pytest.mark.live
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
+def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -> None:
+    for name in LINKED:
+        (tmp_path / name).symlink_to(ROOT / name)
+    for step in steps_of(page.read_text(encoding="utf-8")):
+        if isinstance(step, ShownFile):
+            (tmp_path / step.name).write_text(step.text, encoding="utf-8")
+        elif not step.exemption:
+            done = attempt(step, tmp_path)
+            assert done.returncode == step.code, (step.words, done.stdout, done.stderr)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
+def test_commands_that_are_not_run_can_be_parsed(page: Path) -> None:
+    text = page.read_text(encoding="utf-8")
+    for step in steps_of(text):
+        if isinstance(step, ShellCommand) and step.exemption and step.words[0] == "hearsay":
+            parse(step.words[1:], values=True)
+    if page.name != "CHANGELOG.md":  # It also names the commands that were removed.
+        for mention in _IN_PROSE.findall(text):
+            parse(mention.split()[1:], values=False)
+
+
+@pytest.mark.parametrize("typed", ["walk", "run --nodez 3", "shrink --budget soon"])
+def test_a_wrong_command_is_noticed(typed: str) -> None:
+    with pytest.raises(Exception, match=r"walk|nodez|soon"):
+        parse(typed.split(), values=True)
+
+
+def test_a_page_declares_files_exit_codes_and_exemptions() -> None:
+    page = (
+        "<!-- file: a.txt -->\n```\ntext\n```\n"
+        "<!-- exit 1 0 -->\n```sh\nhearsay run \\\n  --quiet  # A comment.\nhearsay log\n```\n"
+        "<!-- not run: it never ends -->\n```\n$ hearsay serve\noutput\n```\n"
+    )
+    assert list(steps_of(page)) == [
+        ShownFile("a.txt", "text\n"),
+        ShellCommand(("hearsay", "run", "--quiet"), 1),
+        ShellCommand(("hearsay", "log")),
+        ShellCommand(("hearsay", "serve"), exemption="it never ends"),
+    ]
+    with pytest.raises(AssertionError, match="REASON"):
+        list(steps_of("<!-- not tested -->\n```sh\nhearsay run\n```\n"))
+
+
+@pytest.mark.parametrize(
+    ("typed", "added"),
+    [
+        ("hearsay run", "--time 8"),
+        ("hearsay run --time 5s", ""),
+        ("hearsay campaign --budget 5m", "--budget 8"),
+        ("hearsay shrink", "--runs 8"),
+        ("nox -s zoo", "-- --budget 8"),
+        ("hearsay log", ""),
+    ],
+)
+def test_only_long_commands_are_shortened(typed: str, added: str) -> None:
+    assert shortened(tuple(typed.split())) == (*typed.split(), *added.split())
