@@ -47,6 +47,13 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
     return _SOURCE.sub(_section, markdown.replace(".jsonl.gz)", ".jsonl.gz.html)"))
 
 
+def on_page_context(context: Any, page: Any, **_: Any) -> Any:
+    """Give the track record the whole width, so that each finding fits on one line."""
+    if page.file.src_uri == "track-record.md":
+        page.meta["hide"] = ["navigation", "toc"]
+    return context
+
+
 def _section(link: re.Match[str]) -> str:
     code = (PAGES / link["path"]).read_text(encoding="utf-8")
     return f"## {link['title']}\n\n```python\n{code}```"
