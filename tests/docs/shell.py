@@ -34,14 +34,12 @@ EXEMPT: Final = {
 }
 """The commands that are never run, on whichever page, with the reason."""
 
-LIMITED: Final = {
-    r"^hearsay run (?!.*--schedule|.*--bug list)": "--time",
-    r"^hearsay campaign |^nox -s ": "--budget",
-    r"^hearsay shrink ": "--runs",
+LIMITS: Final = {
+    r"^hearsay run (?!.*--schedule)": "--time 8",
+    r"^hearsay campaign |^nox -s (?!zoo )": "--time 8 --budget 60",
+    r"^hearsay shrink ": "--runs 8",
 }
-"""The commands that take long, each with the option that limits it."""
-LIMIT: Final = 8
-"""The largest value of such an option in a test: seconds, or runs."""
+"""The options that a test appends to long commands: runs last 8 s, and there are few of them."""
 
 _BLOCK: Final = re.compile(
     r"^(<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<text>.*?)^```$",
@@ -86,14 +84,10 @@ def steps_of(page: str) -> Iterator[ShellCommand | ShownFile]:
 
 
 def shortened(words: tuple[str, ...]) -> tuple[str, ...]:
-    """Set a long command's limit to ``LIMIT``, unless the page asks for less."""
-    if not (option := _look_up(words, LIMITED)):
-        return words
-    typed = words[words.index(option) + 1].removesuffix("s") if option in words else ""
-    if typed.isdecimal() and int(typed) <= LIMIT:
-        return words
-    divider = ("--",) if words[0] == "nox" and "--" not in words else ()
-    return (*words, *divider, option, str(LIMIT))  # The last value of an option wins.
+    """Append the command's ``LIMITS``; the last value of an option wins."""
+    limits = _look_up(words, LIMITS).split()
+    divider = ["--"] if limits and words[0] == "nox" and "--" not in words else []
+    return (*words, *divider, *limits)
 
 
 def _commands_in(text: str, language: str) -> Iterator[tuple[str, ...]]:

@@ -131,11 +131,8 @@ def test_a_page_declares_files_exit_codes_and_exemptions() -> None:
 @pytest.mark.parametrize(
     ("typed", "added"),
     [
-        ("hearsay run", "--time 8"),
-        ("hearsay run --time 5s", ""),
-        ("hearsay campaign --budget 5m", "--budget 8"),
-        ("hearsay shrink", "--runs 8"),
-        ("nox -s zoo", "-- --budget 8"),
+        ("hearsay run --time 5m", "--time 8"),
+        ("nox -s partitions", "-- --time 8 --budget 60"),
         ("hearsay log", ""),
     ],
 )
