@@ -180,9 +180,9 @@ class Campaign:
         variants: Values of your options, by the option's name: ``{"compaction": (10, 1000)}``.
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
         nodes: The numbers of nodes beside the default; shrinking tries them, too.
-        tolerates: Returns whether the guarantee holds under a kind of fault.  For a system that never
-            syncs it is ``lambda kind: kind != "power"``.  What it says about a kind ("clock") holds
-            for the kind's variants, unless it singles one out ("clock:rate").
+        tolerates: Returns whether the guarantee holds under a kind of fault.  For a system that
+            never syncs it is ``lambda kind: kind != "power"``.  What it says about a kind ("clock")
+            holds for the kind's variants, unless it singles one out ("clock:rate").
     """
 
     variants: Mapping[str, Sequence[object]] = field(default_factory=dict)

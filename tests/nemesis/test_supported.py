@@ -1,4 +1,4 @@
-"""The kinds of faults that a system supports follow from what it can do, its own faults included."""
+"""The kinds of faults that a system supports follow from what it can do, and from its own."""
 
 from __future__ import annotations
 
