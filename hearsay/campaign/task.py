@@ -80,9 +80,13 @@ class Task(Struct, frozen=True, kw_only=True):
 
 
 def required_of(tasks: Sequence[Task]) -> set[int]:
-    """Return the numbers of the random runs that are made however short the time is.
+    """Return the numbers of the runs that are made however short the time is.
 
     For each of a campaign's ``Choices``, that is the first run with faults, or else the first run.
+    Other live runs that fill the time count as one such set: quick simulations must not crowd them
+    out.
     """
     order = sorted(tasks, key=lambda task: not task.given.get("faults"))
-    return set({task.choices: task.number for task in reversed(order) if task.is_random}.values())
+    fills_time = any(task.live and task.is_extra and not task.is_random for task in tasks)
+    chosen = (task for task in reversed(order) if task.is_random or (task.live and fills_time))
+    return set({task.choices: task.number for task in chosen}.values())

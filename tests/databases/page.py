@@ -27,6 +27,10 @@ def pages_of(record: Record) -> dict[Path, str]:
     parts = {PAGE: list(_overview(record))}
     for finding in record.finding:
         parts.setdefault(_page_of(finding), []).extend(_details(record, finding))
+    for seen in record.sighting:
+        if seen.group != "new":
+            page = next(_page_of(it) for it in record.finding if it.server == seen.server)
+            parts[page].append(f"Also seen: {seen.title} ({seen.source}). Command: {seen.repeat}.")
     return {page: _filled(page, paragraphs) for page, paragraphs in parts.items()}
 
 
@@ -51,7 +55,7 @@ def _overview(record: Record) -> Iterator[str]:
         rows += [
             (one.server, one.title, one.source, one.repeat)
             for one in record.sighting
-            if one.group == group
+            if one.group == group == "new"
         ]
         lines = (f"| {record.servers[key].name} | {' | '.join(cells)} |" for key, *cells in rows)
         yield f"## {heading}"

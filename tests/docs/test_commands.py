@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 import typer.main
 
+from hearsay.base.wall_clock import deadline_after
 from hearsay.cli.main import app
 from tests.commands import hearsay, hearsay_here
 from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, steps_of
@@ -55,12 +56,13 @@ def execute(words: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess
 
 
 def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[str]:
-    """Run a command; a live run that must fail gets three tries, since timing can hide a bug."""
-    done = execute(words := shortened(command.words), folder)
-    for _ in range(2):
-        if words[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0):
-            done = execute(words, folder)
-    return done
+    """Run a command; repeat a live run that must fail until it does: timing can hide a bug."""
+    words, over = shortened(command.words), deadline_after(TIMEOUT_S)
+    while True:
+        done = execute(words, folder)
+        is_missed = words[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0)
+        if not is_missed or over():
+            return done
 
 
 @cache

@@ -89,9 +89,14 @@ def _conclude(shrunk: ShrinkResult, console: Console) -> ExitCode:
             style="yellow",
         )
     if shrunk.best is None or shrunk.run is None or shrunk.run.directory is None:
+        why = (
+            "It may be rare or fixed; try more --budget, or --jobs 1 if it depends on timing."
+            if shrunk.total.judged
+            else "No trial ended in time; try more --budget."
+        )
         console.print(
             f"{after}: the failure ({shrunk.anomaly}) did not come again, so nothing was shrunk."
-            " It may be rare or fixed; try more --budget, or --jobs 1 if it depends on timing.",
+            f" {why}",
             style="yellow",
         )
         return ExitCode.INCONCLUSIVE
