@@ -46,12 +46,14 @@ class Diagnosis(NamedTuple):
         at: The time of their mistake in nanoseconds, if it came before the anomaly showed.
         rule: The protocol rule that they broke; "" to use the general rule for this kind of
             anomaly.
+        hint: The likely mistake, if the anomaly looks like a common one.
     """
 
     said: str = ""
     nodes: tuple[str, ...] = ()
     at: int | None = None
     rule: str = ""
+    hint: str = ""
 
 
 NOTHING: Final = Diagnosis()
@@ -70,12 +72,13 @@ def add_diagnoses(
     history: History,
     diagnose: Callable[[Anomaly], Diagnosis],
     first: Anomaly | None = None,
+    *,
+    is_simulated: bool = False,
 ) -> Verdict:
     """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
     Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
-    back to that of its cause.  It also says if no fault had begun by then, and gives a hint if the
-    anomaly looks like a common mistake.
+    back to that of its cause.  It also says if no fault had begun by then.
 
     ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only gains
     the sentence. It may be a consequence of ``first``, and moving it back in time could make it
@@ -84,7 +87,17 @@ def add_diagnoses(
     if not isinstance(verdict, Invalid):
         return verdict
     diagnosed = (_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies)
-    return replace(verdict, anomalies=tuple(_before_faults(each, history) for each in diagnosed))
+    # Most simulations also lose messages and crash nodes at random, which no history lists.
+    calm = f"no {'planned ' * is_simulated}fault had begun by then"
+    return replace(
+        verdict,
+        anomalies=tuple(
+            replace(each, diagnosis="; ".join(filter(None, (each.diagnosis, calm))))
+            if _is_before_faults(each, history)
+            else each
+            for each in diagnosed
+        ),
+    )
 
 
 def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
@@ -96,7 +109,8 @@ def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
     if (culprit := culprit_of(anomaly, answered)) is None:
         return NOTHING
     accused = (culprit.node,) if culprit.node and not anomaly.cycle else ()
-    return _disturbed(history, culprit, answered, Acts(clock_for(ops))) or Diagnosis(nodes=accused)
+    found = _disturbed(history, culprit, answered, Acts(clock_for(ops)))
+    return found or Diagnosis(nodes=accused, hint=_hint(anomaly, history))
 
 
 class LostAddition(NamedTuple):
@@ -189,28 +203,26 @@ def name_of(op: Op, acts: Acts) -> str:
 
 
 def _added(found: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
-    said, nodes, at, rule = found
+    said, nodes, at, rule, hint = found
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
     elif not is_first:
         return replace(anomaly, diagnosis=said)
     if at is not None:
         anomaly = replace(anomaly, at=at, until=anomaly.at)
-    return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
+    return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule, hint=hint)
 
 
-def _before_faults(anomaly: Anomaly, history: History) -> Anomaly:
-    """Say so if ``anomaly`` showed before any fault had begun, and add a hint if there is one."""
+def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
     at = anomaly.until or visible_at(anomaly, history)
-    if at is None or any(fault.began - STRIKING_NS <= at for fault in history.faults):
-        return anomaly
-    said = "; ".join(filter(None, (anomaly.diagnosis, "no fault had begun by then")))
-    return replace(anomaly, diagnosis=said, hint=_hint(anomaly, history))
+    return at is not None and all(at < fault.began - STRIKING_NS for fault in history.faults)
 
 
 def _hint(anomaly: Anomaly, history: History) -> str:
     """Name the likely mistake behind a read of something that had not been written; else ""."""
     if _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom)):
+        return ""
+    if not _is_before_faults(anomaly, history):
         return ""
     seen = set(map(describe_value, first_seen(history, untouched=True).values()))
     if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.

@@ -125,9 +125,9 @@ def _diagnosed(analysis: Analysis) -> Analysis:
     if not isinstance(whole := analysis.verdict, Invalid):
         return analysis
     diagnose = partial(ask, analysis.inspector.diagnose, kind=Diagnosis)
-    first = whole.anomalies[0]
+    first, is_simulated = whole.anomalies[0], analysis.record.is_simulated
     verdicts = {
-        name: add_diagnoses(one, analysis.history, diagnose, first)
+        name: add_diagnoses(one, analysis.history, diagnose, first, is_simulated=is_simulated)
         for name, one in analysis.verdicts.items()
     }
     return replace(analysis, verdicts=verdicts)

@@ -246,6 +246,18 @@ def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None
     assert '"tmp"' in anomaly.headline
 
 
+@pytest.mark.parametrize("start", [0.0, 81_234.0, 1_798_378_000.0])
+def test_the_answers_that_the_model_allows_are_named_in_time_since_the_start(start: float) -> None:
+    calls = [
+        {"f": "submit", "job": "a", "start": start, "end": start + 0.125, "result": True},
+        {"f": "submit", "job": "b", "start": start + 0.25},
+        {"f": "count", "start": start + 0.5, "end": start + 0.75, "result": 5},
+    ]
+    (anomaly,) = hearsay.check(calls, model=Jobs()).anomalies
+    assert anomaly.why == "the model would answer 1 or 2, but the answer was 5"
+    assert "between 0.500 s and 0.750 s" in anomaly.explanation
+
+
 def test_evidence_names_the_call_since_which_the_answer_is_impossible() -> None:
     history = serial((Submit("a"), True), (Submit("b"), True), (Submit("c"), True), (Count(), 1))
     assert anomaly_of(check(history, Jobs())).evidence == (1, 3)

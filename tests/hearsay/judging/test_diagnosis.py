@@ -155,7 +155,7 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
     found = TraceDiagnoser(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
-    said, nodes, at, _ = found.of(verdict.anomalies[0])
+    said, nodes, at, *_ = found.of(verdict.anomalies[0])
     assert said.startswith("n0 executed process 0's addition of 1 as entry 1, and again as entry 2")
     assert (nodes, at) == (("n0",), 28)
     renamed = Answered(at=3, index=1, term=1, client="somebody", sequence=1)

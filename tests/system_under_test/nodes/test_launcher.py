@@ -117,6 +117,15 @@ async def test_a_node_that_does_not_start_is_told_and_leaves_nothing(
     assert list(survivors(mark)) == []
 
 
+@pytest.mark.deep
+async def test_a_node_that_listens_on_a_port_of_its_own_choice_gets_a_hint(tmp_path: Path) -> None:
+    listens = "import socket\nserver = socket.create_server(('127.0.0.1', 0))\n"
+    system, _ = run_of(listens + WAITS, tmp_path)
+    system.guarded.system.start_timeout_s = 5.0
+    with pytest.raises(ProcessFailed, match=r"listens on port \d+, but must use node\.port"):
+        await system.__aenter__()
+
+
 async def test_a_child_without_session_and_environment_ends_with_its_node(tmp_path: Path) -> None:
     system, mark = run_of(HIDES_A_CHILD, tmp_path)
     with pytest.raises(ProcessFailed, match="what it had started was killed"):

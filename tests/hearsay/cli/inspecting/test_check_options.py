@@ -9,27 +9,9 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput, ExitCode
 from hearsay.cli.main import app
-
-FOR_FILES = {
-    "--model": "register",
-    "--initial": "1",
-    "--format": "notation",
-    "--staleness-max": "0",
-    "--jobs": "1",
-    "--workload": "bank",
-    "--option": "funds=given",
-    "--rename": "read=write",
-    "--time-unit": "ms",
-    "--consistency-model": "serializable",
-    "--sequential-keys": None,
-    "--linearizable-keys": None,
-    "--draw": "pictures",
-}
-"""The options of ``hearsay check`` that apply to history files, and are an error for a stored run.
-
-Each has a sample value, or ``None`` for a flag. Some samples are the option's default, to test that
-giving the option is an error even then.
-"""
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
+from tests.hearsay.stored import store_run
 
 COMMANDS = get_command(app)
 HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
@@ -60,3 +42,20 @@ def test_an_option_that_changes_nothing_is_refused(
     assert check(str(path), "--workload", "bank") == ExitCode.VALID
     with pytest.raises(BadInput, match=problem):
         check(str(path), "--workload", "bank", *typed)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("bug", "faults", "code"),
+    [("stale-read", ("partition",), ExitCode.VALID), ("forgets-vote", ("kill",), ExitCode.INVALID)],
+)
+def test_a_weaker_model_excuses_the_answers_of_a_run_but_not_its_nodes(
+    tmp_path: Path, bug: str, faults: tuple[str, ...], code: ExitCode
+) -> None:
+    given = {"workload": "register", "nodes": 3, "bug": bug, "faults": faults, "time_s": 8.0}
+    run = store_run(tmp_path, simulate(draw_plan(0, given)))
+    assert check(str(run.path)) == ExitCode.INVALID
+    stored = run.verdict.read_bytes()
+    weaker = ("--consistency-model", "bounded-staleness", "--staleness-max", "60")
+    assert check("latest", "--store", str(tmp_path), *weaker) == code
+    assert run.verdict.read_bytes() == stored

@@ -117,7 +117,7 @@ def test_failed_pulls_tell_who_keeps_a_node_behind(
     terms: tuple[int, ...], answers: tuple[bool, ...], blamed: tuple[object, ...]
 ) -> None:
     failed = tuple(PullFailed(10 + n, "n0", answered) for n, answered in enumerate(answers))
-    assert stalls.left_behind(pulling(*terms, then=failed), ALL[:2], "n0", 0, 99)[1:] == blamed
+    assert stalls.left_behind(pulling(*terms, then=failed), ALL[:2], "n0", 0, 99)[1:4] == blamed
 
 
 def test_a_node_that_is_still_catching_up_is_not_blamed() -> None:
@@ -127,7 +127,7 @@ def test_a_node_that_is_still_catching_up_is_not_blamed() -> None:
 
 def test_only_a_circle_of_sources_that_lasts_is_blamed() -> None:
     run = Traced({"n0": [*log(1), SourceChosen(5, "n1")], "n1": [*log(1), SourceChosen(8, "n0")]})
-    assert stalls.circle(run, "n0", 0, 99)[1:] == (("n0", "n1"), 8, stalls.NO_CIRCLE)
+    assert stalls.circle(run, "n0", 0, 99)[1:4] == (("n0", "n1"), 8, stalls.NO_CIRCLE)
     assert stalls.circle(run, "n0", 0, 9) is NOTHING
 
 
@@ -152,4 +152,4 @@ def test_elections_without_a_winner_are_described(
     run = Traced({"n0": [booted(), *n0], "n1": [booted(), *n1], "n2": [booted()]})
     found = stalls.leaderless(run, ALL, 0, 99, ())
     assert said in found.said
-    assert found[1:] == blamed
+    assert found[1:4] == blamed

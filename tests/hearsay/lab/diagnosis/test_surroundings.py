@@ -112,7 +112,7 @@ def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
         "the log of n0 ended at entry 6 of term 1, but nodes with newer logs voted for it: n1"
         " (last entry 7 of term 1)"
     )
-    assert Surroundings([], traces).explain(lost)[1:] == (("n1",), 3, UP_TO_DATE)
+    assert Surroundings([], traces).explain(lost)[1:4] == (("n1",), 3, UP_TO_DATE)
 
 
 def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -> None:
@@ -137,7 +137,7 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
     stuck = violation("never settles")
     said = "nobody has led after n0, which last acted as leader at 2.000 s"
     assert Surroundings([], traces).explain(stuck).said == said
-    assert Surroundings([], traces).explain(replace(stuck, at=9 * SECOND))[::2] == (
+    assert Surroundings([], traces).explain(replace(stuck, at=9 * SECOND))[:3:2] == (
         f"{said}; nobody stood for election from 2.000 s to 9.000 s",
         2 * SECOND,
     )
