@@ -116,7 +116,7 @@ def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str
     if anomaly.why:
         yield f"  {visible(as_sentence(anomaly.why))}"
     if anomaly.has_legend:  # A proof that lacks a step proves nothing.
-        yield "  These transactions alone prove it:"
+        yield "  These transactions prove it:"
         yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
     elif anomaly.evidence:
         yield f"  {anomaly.caption}:"
@@ -246,7 +246,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield from (f"    {visible(line)}" for line in log_lines(anomaly.logs))
     yield from _diagnosis_lines(anomaly)
     if anomaly.details:
-        yield "  These transactions alone prove it:" if anomaly.has_legend else "  Details:"
+        yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.
     details_max = _PROOF_MAX if anomaly.has_legend else _DETAILS_MAX
     yield from map(_indented, _excerpt(anomaly.details, details_max))

@@ -213,7 +213,7 @@ function nameMoment(context, layout, bottom) {
     context.fill();
     // A node may leave its term at once, too soon for its bar to show it.
     const node = nodes.find((one) => one.name === name), term = node && stateAt(node, at).term;
-    if (typeof term !== "number") continue;
+    if (typeof term !== "number" || anomalies[0].evidence.length) continue;
     const said = `term ${term}`, length = context.measureText(said).width + 6;
     context.fillStyle = colour("paper");
     context.fillRect(x + 2, y - BAND / 2 + 2, length, BAND - 4);
