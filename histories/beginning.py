@@ -41,7 +41,7 @@ from hearsay.histories.call import (
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, same
 
 VERSIONS_MAX: Final = 100_000
 """The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
@@ -180,9 +180,17 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
         for call, answer in steps_of(op):
             if ended:
                 seen.record_answer(op.index, call, answer)
-            else:
+            elif not _did_not_swap(op):
                 seen.record_call(op.index, call)
     return {key: value for key, value in seen.contents.items() if value not in (None, ())}
+
+
+def _did_not_swap(op: Op) -> bool:
+    match op.call, op.outcome:
+        case CompareAndSet(expected=expected), Ok(values=(held,)):
+            return not same(held, expected)
+        case _:
+            return False
 
 
 def tells_only_beginning(history: History) -> bool:

@@ -183,7 +183,8 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
     )
     if ran.verdict == "invalid":
         ran = with_findings(ran, done, place.known)
-    if ran.verdict == "inconclusive" and task.is_random and ran.faults:
+    is_drawn = task.is_random or (task.is_extra and not task.live)  # A seed chooses a whole world.
+    if ran.verdict == "inconclusive" and is_drawn and ran.faults:
         ran = structs.replace(ran, verdict=TOLERATED)
     if ran.verdict == NO_EFFECT and done.directory and place.keep != "all":
         _store(place).forget(done.directory)

@@ -86,11 +86,16 @@ def add_diagnoses(
     """
     if not isinstance(verdict, Invalid):
         return verdict
-    diagnosed = (_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies)
+    diagnosed = [_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies]
     # Most simulations also lose messages and crash nodes at random, which no history lists.
     calm = f"no {'planned ' * is_simulated}fault had begun by then"
+    if not history.faults and not is_simulated:
+        calm = "this run had no faults"
+    # A value that was there before the run can pass for an old value of this run.
+    has_foreign_values = any(each.hint and _is_unwritten(each) for each in diagnosed)
     return replace(
         verdict,
+        loss="" if has_foreign_values else verdict.loss,
         anomalies=tuple(
             replace(each, diagnosis="; ".join(filter(None, (each.diagnosis, calm))))
             if _is_before_faults(each, history)
@@ -218,11 +223,13 @@ def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
     return at is not None and all(at < fault.began - STRIKING_NS for fault in history.faults)
 
 
+def _is_unwritten(anomaly: Anomaly) -> bool:
+    return not _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom))
+
+
 def _hint(anomaly: Anomaly, history: History) -> str:
     """Name the likely mistake behind a read of something that had not been written; else ""."""
-    if _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom)):
-        return ""
-    if not _is_before_faults(anomaly, history):
+    if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
         return ""
     seen = set(map(describe_value, first_seen(history, untouched=True).values()))
     if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.

@@ -125,12 +125,14 @@ def _operations(
         if op.index in proof or (is_near and _may_touch(op, keys)):
             answer = describe_answer(op.call, op.outcome, abridger(op, elements))
             said = f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
+            called = f"called at {seconds(op.invoked)}"
+            if op.completed == FOREVER:
+                called = "called now; it may take effect at any later time"
             yield LogLine(
                 at=at,
                 source="operations",
                 who=f"p{op.process}",
-                text=f"op {op.index}{op.node and f' at {op.node}'}: {said}"
-                f" (called at {seconds(op.invoked)})",
+                text=f"op {op.index}{op.node and f' at {op.node}'}: {said} ({called})",
                 op=op.index,
                 is_proof=op.index in proof,
             )

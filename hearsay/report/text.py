@@ -107,7 +107,10 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, explain: st
         return list(verdict_lines(verdicts, history))
     first, *others = whole.anomalies
     lines = list(_summary(first, history, _SUMMARY_LINES))
-    if others or lines != list(_summary(first, history, _PROOF_MAX)):
+    is_cut = lines != list(_summary(first, history, _PROOF_MAX))
+    if others and first.has_legend and whole.note:  # Later cycles may break weaker levels.
+        lines.append(f"  In all, {visible(whole.note)}.")
+    if others or is_cut:
         lines.append(f"more    {explain}")
     return lines
 

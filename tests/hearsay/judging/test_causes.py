@@ -13,7 +13,7 @@ from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, with_loss
 from hearsay.histories.cluster.messages import RecordedMessage
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
@@ -64,6 +64,7 @@ def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(began_ms: int, 
     ("text", "hint"),
     [
         ("0: read x -> 0 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "as null (None), not as 0"),
+        ("0: cas x nil -> 1: saw 0 [1 s, 2 s]", "as null (None), not as 0"),
         ("0: read x -> 41 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "left from an earlier run"),
         ("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]", "left from an earlier run"),
         ("0: write x 1 [1 s, 2 s]\n0: read x -> nil [3 s, 4 s]", ""),
@@ -139,3 +140,11 @@ def test_a_dependency_is_not_called_an_order_in_time() -> None:
     verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
     said = diagnosed(verdict, history).explanation
     assert said.endswith("although the reader's own write to y follows the writer's")
+
+
+def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
+    history = parse_history("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]")
+    counted = with_loss(check(history, CasRegister()), 1, 1, "writes")
+    verdict = add_diagnoses(counted, history, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "this run had no faults")

@@ -161,7 +161,7 @@ def test_the_culprit_shows_where_its_linearization_breaks(show: Show) -> None:
         tab.page.locator("[data-anomaly]").first.click()
         details = tab.text("#picked")
         assert "The order that explains all answers before it" in details
-        assert "in the possible state" in page.content()
+        assert "in the possible state" in tab.page.content()
         before = tab.page.locator("#picked .order .op").first
         before.click()
         assert "in the order that explains them" in tab.text("#picked")

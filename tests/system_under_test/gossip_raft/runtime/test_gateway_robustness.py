@@ -102,10 +102,10 @@ async def test_a_gateway_that_cannot_start_says_why(lone: Served, tmp_path: Path
     taken = http.base_url.netloc.decode()
     file = cluster.configuration(taken)
     second = GatewayProcess(file, tmp_path / "second.log", unexpected)
-    with pytest.raises(ProcessFailed, match=rf"exit code 4\n  gateway: .*{taken}"):
+    with pytest.raises(ProcessFailed, match=rf"exit code 4.*gateway: .*{taken}"):
         await second.start()
     file.write_text('{"cluster": "test", "nodes": {"n0": {"address": "127.0.0.1:1"}}}')
-    with pytest.raises(ProcessFailed, match=r"exit code 2\n(.*\n)*.*: gateway: is missing"):
+    with pytest.raises(ProcessFailed, match=r"exit code 2.*: gateway: is missing"):
         await second.start()
 
 

@@ -128,13 +128,13 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     port = ReservedPort()
     first = lone(tmp_path / "first", port.address)
     await first.start()
-    with pytest.raises(ProcessFailed, match=r"exit code 4\n(.*\n)*.*another process uses .*first"):
+    with pytest.raises(ProcessFailed, match=r"exit code 4.*another process uses .*first"):
         await lone(tmp_path / "first", "127.0.0.1:0").start()
-    with pytest.raises(ProcessFailed, match=rf"exit code 4\n(.*\n)*.*listen on {port.address}"):
+    with pytest.raises(ProcessFailed, match=rf"exit code 4.*listen on {port.address}"):
         await lone(tmp_path / "second", port.address).start()
-    with pytest.raises(ProcessFailed, match=r"exit code 2\n.*timing: .*fanout"):
+    with pytest.raises(ProcessFailed, match=r"exit code 2.*timing: .*fanout"):
         await lone(tmp_path / "third", "127.0.0.1:0", timing={"fanout": 0}).start()
-    with pytest.raises(ProcessFailed, match=r"exit code 2\n(.*\n)*.*--bug: invalid choice: 'none'"):
+    with pytest.raises(ProcessFailed, match=r"exit code 2.*--bug: invalid choice: 'none'"):
         await lone(tmp_path / "fourth", "127.0.0.1:0", bug="none").start()
     assert await first.terminate() == 0
     port.close()
@@ -143,7 +143,7 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     damaged = bytearray(wal.read_bytes())
     damaged[12] ^= 1
     wal.write_bytes(damaged)
-    with pytest.raises(ProcessFailed, match=r"exit code 4\n(.*\n)*.*wal.log: offset 0: .*damaged"):
+    with pytest.raises(ProcessFailed, match=r"exit code 4.*wal.log: offset 0: .*damaged"):
         await first.start()
 
 
