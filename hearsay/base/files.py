@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from hashlib import file_digest
 from pathlib import Path
 from threading import get_ident
 from typing import NamedTuple, TypeVar
@@ -24,6 +25,18 @@ def writing(path: Path, failure: type[HearsayError] = EnvironmentFailure) -> Ite
         yield
     except OSError as error:
         raise failure(f"{path}: {error.strerror}") from error
+
+
+def user_cache() -> Path:
+    """Return Hearsay's folder in the user's cache; it may not exist yet."""
+    # ``Path.home`` would raise an error for a user without a home.
+    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "hearsay")  # noqa: PTH111
+
+
+def digest_of(path: Path) -> str:
+    """Return the first 128 bits of a file's SHA-256, in hexadecimal; raise ``OSError``."""
+    with path.open("rb") as file:
+        return file_digest(file, "sha256").hexdigest()[:32]
 
 
 def replace_file(path: Path, data: bytes) -> None:

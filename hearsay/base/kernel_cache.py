@@ -17,6 +17,8 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.files import user_cache
+
 _ROOT: Final = Path(__file__).resolve().parents[2]
 _PACKAGES: Final = ("checker", "histories")
 _DIRECTORY: Final = ".kernels"
@@ -62,10 +64,8 @@ def _folders(root: Path) -> Iterator[Path]:
     """Yield the folders that may hold the caches of the installation at ``root``, best first."""
     yield root / _DIRECTORY
     installation = blake2b(bytes(root), digest_size=8).hexdigest()
-    # ``Path.home`` would raise an error for a user without a home.
-    cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111
     temporary = os.environ.get("TMPDIR") or "/tmp"  # noqa: S108  ``_claim`` makes it safe.
-    for folder in (Path(cache, "hearsay"), Path(temporary, f"hearsay-{os.geteuid()}")):
+    for folder in (user_cache(), Path(temporary, f"hearsay-{os.geteuid()}")):
         if folder.is_absolute() and _claim(folder):
             yield folder / f"kernels-{installation}"
 

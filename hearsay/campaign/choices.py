@@ -17,6 +17,7 @@ from hearsay.campaign.sampling import (
     FAULTS,
     KEYS,
     LONG_TIMEOUT_MS,
+    MACHINE,
     NO_FAULTS,
     NODES,
     RATE,
@@ -48,6 +49,12 @@ from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import options_of
 
 _RATES: Final = ("100", "400", "30", "1500")
+_TIMINGS: Final = {
+    "call-ns": (DEFAULT, "500", "6000"),
+    "sync-us": (DEFAULT, "10000", "100"),
+    "stall-every": (DEFAULT, "2000", "200"),
+}
+"""What only a deterministic run can vary; see ``MachineSettings``."""
 _IMPATIENT: Final = frozenset({AVAILABILITY, "unanswered"})
 """With these options of a workload, a call that times out counts against the system."""
 _STICKY: Final = ("sequential", "session", "causal", "monotonic", "pram", "read-your", "writes-")
@@ -91,6 +98,7 @@ class _Survey:
             NODES: self._possible(NODES, self._sizes()),
             **self._variants(),
             **self._of_clients(),
+            **self._of_machine(),
         }
         workloads = values[WORKLOAD] or listed
         kinds: dict[str, tuple[str, ...]] = {}
@@ -190,6 +198,11 @@ class _Survey:
             RATE: _RATES[:1] if entry is not None and entry.has_one_workload else _RATES,
             CLIENTS: tuple(contacts),
         }
+
+    def _of_machine(self) -> dict[str, tuple[str, ...]]:
+        given = {name.replace("_", "-") for name in self._options.machine}
+        timings = _TIMINGS if self._options.deterministic else {}
+        return {MACHINE + name: texts for name, texts in timings.items() if name not in given}
 
     def _has_many_keys(self, workload: str) -> bool:
         typed = typed_options(self._fixed, {WORKLOAD: workload})

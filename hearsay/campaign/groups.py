@@ -82,7 +82,7 @@ def to_run_again(
     """Return the repetitions of failed runs that have yet to be made, as (run, attempt number).
 
     In each group of similar failures, only the first live run is repeated, ``reruns`` times. A
-    simulated run would give the same result.
+    simulated or deterministic run would give the same result.
     """
     chosen: list[tuple[Ran, int]] = []
     for group in groups:
@@ -91,6 +91,7 @@ def to_run_again(
         chosen += [
             (ran, attempt)
             for ran in live[:1]
+            if not tasks[ran.task].is_deterministic
             for attempt in range(1, reruns + 1)
             if (ran.task, attempt) not in made and len(made) < reruns
         ]

@@ -35,6 +35,8 @@ WORKLOAD, FAULTS, NODES, TIME, TIMEOUT, RATE = (
 AT_ONCE, AT_EVENTS, CLIENTS, KEYS = "at_once", "at_events", "clients", "keys-active"
 SETTING: Final = "set "
 """The prefix of the names that stand for settings of the system."""
+MACHINE: Final = "machine "
+"""The same for settings of a deterministic run's machine."""
 DEFAULT: Final = "(default)"
 """The value of a setting that is left as it is."""
 NO_FAULTS: Final = "none"
@@ -124,11 +126,12 @@ def sample(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
 
 def typed_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
     """Return a run's options as a user would type them; ``fixed`` ones overrule ``sampled``."""
-    typed = {"set": pairs_in(fixed.get("set")), "option": pairs_in(fixed.get("option"))}
+    typed = {name: pairs_in(fixed.get(name)) for name in ("set", "machine", "option")}
     plain: dict[str, Any] = {}
     for name, text in sampled.items():
-        if name.startswith(SETTING):
-            typed["set"] += [] if text == DEFAULT else [f"{name.removeprefix(SETTING)}={text}"]
+        if name.startswith((SETTING, MACHINE)):
+            option, setting = name.split(" ", 1)
+            typed[option] += [] if text == DEFAULT else [f"{setting}={text}"]
         elif name in (CLIENTS, KEYS):
             typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS, TIMEOUT):

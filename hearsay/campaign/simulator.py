@@ -56,7 +56,7 @@ class Simulator(Protocol):
 
 def has_simulator(task: Task) -> bool:
     entry = SYSTEMS.get(task.given.get("system", BUILT_IN))
-    return entry is not None and bool(entry.simulator)
+    return entry is not None and bool(entry.simulator) and not task.is_deterministic
 
 
 def simulator_for(task: Task) -> Simulator:

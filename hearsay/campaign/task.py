@@ -48,13 +48,18 @@ class Task(Struct, frozen=True, kw_only=True):
         return self.choices is not None
 
     @property
+    def is_deterministic(self) -> bool:
+        return bool(self.given.get("deterministic"))
+
+    @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
-        world = "live" if self.live else "simulated"
+        world = "deterministic" if self.is_deterministic else "live" if self.live else "simulated"
         named = self.given.get("workload_alias") or self.given.get("workload")
         workload = named or ("register" if self.live else "any")
         spelled = spell_options(self.given)
-        words = [f"{option.name}={text}" for option, text in spelled if option.name != "workload"]
+        said = ("workload", "deterministic")
+        words = [f"{option.name}={text}" for option, text in spelled if option.name not in said]
         return " ".join((world, workload, *words, f"seed={self.seed}"))
 
     @property

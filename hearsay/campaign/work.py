@@ -280,10 +280,10 @@ def _shrink_live(place: WorkerSettings, item: Shrink, seconds: float) -> SmallRu
     if not found.total.judged:
         return "time ran out"
     if found.best is None or found.run is None or found.run.directory is None:
-        return f"it did not fail again in {format_count(found.total.judged, 'trial')}"
+        what = "no smaller run failed" if found.is_exact else "it did not fail again"
+        return f"{what} in {format_count(found.total.judged, 'trial')}"
     kinds = (event.kind for event in found.run.events if isinstance(event, FaultBegan))
-    rate = f"{found.tally.failures} of {format_count(found.tally.judged, 'trial')}"
-    size = f"{describe_size(found.best)}; failed in {rate}"
+    size = f"{describe_size(found.best)}; {found.rate}"
     story = (size, *map(str.strip, found.best.schedule.describe().splitlines()))
     shape = tuple(dict.fromkeys(kinds))
     return SmallRun(found.run.directory, shape, story, found.tally.failures, found.tally.judged)

@@ -24,6 +24,8 @@ from hearsay.base.operating_system import require_linux
 from hearsay.base.spelling import choose_from, not_one_of
 from hearsay.judging.asked import with_promise
 from hearsay.judging.inspector import inspector_class
+from hearsay.machine.machine import require_machine
+from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.links.switch.hosts import why_no_hosts
@@ -65,8 +67,16 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     require_linux()
     system = _system_for(options)
     _count_nodes(system, options.nodes)
+    if options.deterministic:
+        if overrides(system, "address"):
+            raise BadOption(
+                "--deterministic",
+                f"the nodes of {type(system).__name__} run outside Hearsay, where virtual time"
+                " cannot reach; make a live run",
+            )
+        require_machine(machine_settings(options.machine, options.seed))
     if system.network == "hosts":
-        if (obstacle := why_no_hosts()) is not None:
+        if not options.deterministic and (obstacle := why_no_hosts()) is not None:
             raise EnvironmentFailure(f"--network hosts: {obstacle}")
         options = replace(options, network=system.network)
     try:

@@ -25,9 +25,11 @@ from hearsay.driver.planning import fitting_schedule, node_names
 from hearsay.driver.system_file import prepare
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal import read_journal
+from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
+from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_fits
@@ -38,7 +40,6 @@ from hearsay.runs.workers import Pool, WorkerEnded
 from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import (
-    MEASUREMENTS,
     LiveSearch,
     LiveTrial,
     TrialCounts,
@@ -69,6 +70,7 @@ class ShrinkResult:
         run: A stored run of ``best`` that failed, with ``schedule.toml`` and ``test_shrunk.py``.
         tally: The trials of ``best``: fresh ones if ``is_measured``, else those of the search.
         total: All trials.
+        is_exact: True if the runs are deterministic, so that ``run`` fails in every replay.
         troubles: For each trial without a verdict, the reason.
         ending: Why the search ended ("done", "interrupted" ...); "" while it goes on.
     """
@@ -79,9 +81,18 @@ class ShrinkResult:
     run: JudgedRun | None = None
     tally: TrialCounts
     is_measured: bool = False
+    is_exact: bool = False
     total: TrialCounts
     troubles: tuple[str, ...] = ()
     ending: str = ""
+
+    @property
+    def rate(self) -> str:
+        """Return how often ``best`` fails, such as "fails in 4 of 5 runs"."""
+        if self.is_exact:
+            return "fails in every replay"
+        rate = f"{self.tally.failures} of {format_count(self.tally.judged, 'run')}"
+        return f"fails in {rate}" if self.is_measured else f"failed in {rate} of the search"
 
 
 def default_jobs() -> int:
@@ -120,16 +131,21 @@ def shrink_live(
     system, options, original = _original(run)
     symptom = symptom_of(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
-    search = LiveSearch(original, symptom, partial(_is_possible, system, options, original))
-    jobs = jobs or default_jobs()
+    seed = machine_settings(options.machine, options.seed).seed if options.deterministic else None
+    search = LiveSearch(original, symptom, partial(_is_possible, system, options, original), seed)
+    jobs = jobs or (cores() if options.deterministic else default_jobs())
     if overrides(system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
     state = ShrinkResult(
-        anomaly=anomaly, original=original, tally=TrialCounts(), total=search.total
+        anomaly=anomaly,
+        original=original,
+        tally=TrialCounts(),
+        total=search.total,
+        is_exact=options.deterministic,
     )
     with _scratch(store) as scratch:
         work = partial(_try, options, anomaly, scratch)
-        result = _Result(store, options, campaign, state)
+        result = _Result(store, campaign, state)
         trials = _Trials(search, seconds, runs_max, jobs)
         try:
             with Pool(work, jobs, lost=_lost if jobs > 1 else None, meanwhile=trials.check) as pool:
@@ -214,8 +230,8 @@ class _Trials:
         best = self._search.best
         trial_s = 0 if best is None else best.time_ns / 1e9 + self._overhead_s
         # One round more, since the trials under way must end first.
-        measuring_s = trial_s * (math.ceil(MEASUREMENTS / self._jobs) + 1)
-        if runs_left <= min(MEASUREMENTS, self._runs_max // 2):
+        measuring_s = trial_s * (math.ceil(self._search.measurements / self._jobs) + 1)
+        if runs_left <= min(self._search.measurements, self._runs_max // 2):
             self.ending = "reached the --runs limit"
         elif self._deadline - monotonic_seconds() < min(measuring_s, self._seconds / 2):
             self.ending = _NO_TIME
@@ -235,7 +251,7 @@ class _Trials:
         overhead_s = outcome.seconds - trial.candidate.time_ns / 1e9
         self._overhead_s = max(overhead_s, (self._overhead_s + overhead_s) / 2)
         if outcome.run is not None:
-            self.failed[trial.candidate] = outcome.run
+            self.failed.setdefault(trial.candidate, outcome.run)
         self._search.record(trial, outcome.symptom)
 
     def check(self) -> None:
@@ -249,10 +265,8 @@ class _Trials:
 class _Result:
     """The best candidate so far, as a run in the store; each replaces the one before."""
 
-    def __init__(
-        self, store: RunStore, options: RunOptions, campaign: str, state: ShrinkResult
-    ) -> None:
-        self._store, self._options, self._campaign, self._state = store, options, campaign, state
+    def __init__(self, store: RunStore, campaign: str, state: ShrinkResult) -> None:
+        self._store, self._campaign, self._state = store, campaign, state
         self._stored: list[RunDirectory] = []
 
     def update(self, search: LiveSearch, trials: _Trials) -> ShrinkResult:
@@ -261,7 +275,7 @@ class _Result:
         if (best := search.best) is not None:
             fresh = search.tally(best, fresh=True)
             tally = search.tally(best, fresh=bool(fresh.judged))
-            options = options_of(self._options, best)
+            options = trials.failed[best].read_record().options
             test = pytest_file(options, best, state.anomaly, tally, Path.cwd())
             if best != state.best:
                 state = replace(state, best=best, run=self._keep(trials.failed[best], best, test))
@@ -297,6 +311,8 @@ class _Unattended(RunWatcher):
 def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) -> _Outcome:
     """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
     options, began = options_of(original, trial.candidate), monotonic_seconds()
+    if trial.seed is not None:
+        options = structs.replace(options, machine=options.machine | {"seed": str(trial.seed)})
     store = RunStore(scratch / str(trial.number))
     try:
         # Not with ``stop_on_violation``: its checks hold up the run, and so change the faults.

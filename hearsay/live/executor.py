@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, assert_never
 
@@ -99,6 +99,7 @@ class LiveRun:
         self._failure: BaseException | None = None
         self._problem: str | None = None
         self._interrupts: set[str] = set()
+        self._diversion: Callable[[], Awaitable[None]] | None = None
 
     async def run(self) -> str | None:
         """Run until the driver has finished.
@@ -124,6 +125,8 @@ class LiveRun:
                 await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
+                if self._diversion is not None:
+                    await self._diversion()
         finally:
             self._system.nodes.on_death = None
             nemesis.cancel()
@@ -140,6 +143,11 @@ class LiveRun:
         """Make no more calls, heal all faults, and finish.  A signal handler may call this."""
         self._interrupts.add(reason)
         self._tell(self._driver.interrupt(reason, self._clock.now()))
+
+    def divert(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Begin and end no more calls or faults, but await ``work``, which must raise."""
+        self._diversion = work
+        self._input.set()
 
     def note(self, text: str) -> None:
         """Write ``text`` into the journal."""

@@ -82,6 +82,7 @@ async def run_live(
     *,
     system: System,
     stop_on_violation: bool = False,
+    on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
 ) -> Incomplete | None:
     """Run a cluster with clients and faults; write the journal and the traces to ``run``.
 
@@ -90,6 +91,7 @@ async def run_live(
     Args:
         system: The system that ``options`` names, as ``prepare`` returns it.
         stop_on_violation: If true, end the run as soon as a violation is certain.
+        on_begin: Called when the nodes are ready, before the first call.
 
     Returns:
         The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
@@ -147,6 +149,7 @@ async def run_live(
                 if monitor is not None:
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
                 _report_to(live, running, schedule)
+                on_begin(live, running)
                 problem = await _interruptible(live)
                 await running.polling.finish(may_wait=problem is None)
                 complaints = running.polling.complaints()
@@ -350,19 +353,23 @@ def run_isolated(
         # Programs name shared memory after process IDs, which are the same in parallel runs.
         if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
             linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
-        return run_in_loop(live(_Reporter(tell)))
+        return run_in_loop(live(Reporter(tell)))
 
-    def hear(news: bytes | tuple[Phase, Nanos]) -> None:
-        if isinstance(news, bytes):
-            watcher.saw(decode_event(news))
-        else:
-            watcher.enter_phase(*news)
+    return isolated(work, partial(pass_on, watcher))
 
-    return isolated(work, hear)
+
+def pass_on(watcher: Watcher, news: bytes | tuple[Phase, Nanos]) -> None:
+    """Tell ``watcher`` what a ``Reporter`` has told."""
+    if isinstance(news, bytes):
+        watcher.saw(decode_event(news))
+    else:
+        watcher.enter_phase(*news)
 
 
 @dataclass(frozen=True, slots=True)
-class _Reporter:
+class Reporter:
+    """A watcher that tells another process what it sees."""
+
     tell: Tell
 
     def saw(self, event: Event) -> None:

@@ -59,6 +59,7 @@ class LiveSystem:
 
     Attributes:
         parts: What faults act on.
+        harness: The host from which all nodes can be reached, if there are hosts.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
     """
 
@@ -113,7 +114,8 @@ class LiveSystem:
             network = Proxies(system, self.names, rng, self._processes)
         self._network = network
         self._views = NodeViews(network, system, self.names, directory, workload)
-        self.guarded: Final = GuardedSystem(system, network.host(HARNESS), network.host(CLIENTS))
+        self.harness: Final = network.host(HARNESS)
+        self.guarded: Final = GuardedSystem(system, self.harness, network.host(CLIENTS))
         self.polling: Final = Polling(self.guarded, clock.now)
         self.nodes: Final = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
         self.logs: Final = LogFollower({name: directory / name / OUTPUT for name in self.names})

@@ -84,6 +84,7 @@ class RunOption:
             "operation_timeout_ms": float | str,
             "workload_options": list[str],
             "settings": list[str],
+            "machine": list[str],
         }.get(self.field, self.type)
 
     def format_value(self, value: Any) -> str:
@@ -100,7 +101,7 @@ class RunOption:
 
 
 class RunOptions(Struct, frozen=True, kw_only=True):
-    """The options of a run.  For a live run they fix the calls and faults, but not the timing."""
+    """The options of a run.  They fix its calls and faults, and a deterministic run's timing."""
 
     workload: Annotated[
         str,
@@ -270,6 +271,23 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     seed: Annotated[
         int, RunOption(help="Seed of every random choice. [default: a new one]", metavar="N")
     ]
+    deterministic: Annotated[
+        bool,
+        RunOption(
+            help="Make the run in virtual time, so that it can be replayed exactly. It needs "
+            "'hearsay kernel'.",
+            only_live=True,
+        ),
+    ] = False
+    machine: Annotated[
+        dict[str, str],
+        RunOption(
+            help="Set the seed, timing or memory of a deterministic run's machine: seed, call-ns, "
+            "sync-us, stall-every, stall-us or memory-mb. Can be given several times.",
+            metavar="NAME=VALUE",
+            only_live=True,
+        ),
+    ] = {}
     inspector: str = ""
     """The ``System.inspector`` of the system, so that the run can be judged again without it."""
     branches: dict[int, int] = {}

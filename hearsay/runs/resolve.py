@@ -24,6 +24,7 @@ from hearsay.checker.metrics import MSGS_PER_OP
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Opened
+from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
 from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions
@@ -98,14 +99,14 @@ def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
-    if option.field in ("workload_options", "settings"):
+    if option.field in ("workload_options", "settings", "machine"):
         if isinstance(value, Mapping):
             value = [f"{name}={setting}" for name, setting in value.items()]
         texts = value if isinstance(value, list | tuple) else [value]
         if not all(isinstance(text, str) for text in texts):
             raise BadOption(f"--{option.name}", f"{value!r} is not of the form NAME=VALUE")
-        if option.field == "settings":
-            return _named_values(texts)
+        if option.field != "workload_options":
+            return _named_values(f"--{option.name}", texts)
         return settings_of(chosen, texts)
     if option.field == "faults" and isinstance(value, str):
         value = _kinds(value)
@@ -146,15 +147,15 @@ def _kinds(text: str) -> list[str]:
     return kinds
 
 
-def _named_values(texts: Iterable[str]) -> dict[str, str]:
-    """Parse the "NAME=VALUE" settings of a user's system; the system checks them later."""
+def _named_values(flag: str, texts: Iterable[str]) -> dict[str, str]:
+    """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
     settings: dict[str, str] = {}
     for text in texts:
         name, equals, value = text.partition("=")
         if not equals:
-            raise BadInput(f"--set {name}: it has no value; write NAME=VALUE")
+            raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
         if name in settings:
-            raise BadInput(f"--set {name}: it is given twice")
+            raise BadInput(f"{flag} {name}: it is given twice")
         settings[name] = value
     return settings
 
@@ -186,6 +187,9 @@ def check_options(options: RunOptions) -> None:
         raise BadOption("--reads", not_one_of(options.reads, READS))
     if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
         raise BadOption("--bug", not_a_bug(options.bug, bugs))
+    if options.machine and not options.deterministic:
+        raise BadOption("--machine", "only a deterministic run has one; add --deterministic")
+    machine_settings(options.machine, options.seed)
     workload_of(options)
 
 

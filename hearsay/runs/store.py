@@ -89,6 +89,11 @@ class RunDirectory:
         return self.path / "observations.jsonl"
 
     @property
+    def machine(self) -> Path:
+        """Return the path of a deterministic run's settings and digests."""
+        return self.path / "machine.json"
+
+    @property
     def verdict(self) -> Path:
         return self.path / "verdict.json"
 

@@ -10,10 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from hearsay.driver.system_file import command_for, own_defaults
 from hearsay.histories.quantities import format_count
+from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.runs.options import OPTIONS, RunOptions
@@ -85,6 +86,16 @@ def pytest_file(
         toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
     )
     name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2])[:60].strip("_")
+    loop, machine = "for _ in range(RUNS):", ""
+    if options.deterministic:
+        settings = asdict(machine_settings(options.machine, options.seed))
+        seed = settings.pop("seed")
+        loop = (
+            "# The first seed replays the run that failed; but a change to the system changes that"
+            f" run.\n    for seed in range({seed}, {seed} + RUNS):"
+            f"\n        machine = dict({_literal(settings)}, seed=seed)"
+        )
+        machine = "machine=machine, "
     here = f", Path({_literal(str(folder))})" if stays else ""
     return f'''"""Written by ``hearsay shrink``: this test fails for as long as the bug exists."""
 
@@ -111,8 +122,8 @@ def test_no_{name}_anomaly(tmp_path, monkeypatch):
     schedule = tmp_path / "schedule.toml"
     schedule.write_text(SCHEDULE, encoding="utf-8")
     runs = []
-    for _ in range(RUNS):
-        run = hearsay.run(schedule=schedule, store=tmp_path, **OPTIONS)
+    {loop}
+        run = hearsay.run(schedule=schedule, store=tmp_path, {machine}**OPTIONS)
         assert SIGNATURE not in run.signatures, run
         assert not run.anomalies, f"it fails in another way now: {{run}}"
         runs.append(run)
@@ -131,7 +142,7 @@ def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     for option in OPTIONS.values():
         value = getattr(options, option.field)
         is_set = value not in (option.default, {}) or option.name in spelled
-        if is_set and option.name not in ("system", "workload", "nodes", "faults"):
+        if is_set and option.name not in ("system", "workload", "nodes", "faults", "machine"):
             name = option.plural if option.name == "option" else option.identifier
             yield name, f"{value}ms" if option.name == "timeout" else value
 

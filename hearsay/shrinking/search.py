@@ -12,6 +12,9 @@ Laws:
 3.  The result's rate is measured by trials that began after it was chosen. Those that led to the
     choice would flatter it.
 4.  A trial without a verdict counts neither as a failure nor as a pass.
+
+Deterministic runs need none of these statistics: a failure stands, since its seed repeats it.  A
+candidate is first tried with the seed that made the one before it fail, and then with new ones.
 """
 
 from __future__ import annotations
@@ -47,11 +50,15 @@ _OVERLOOKED: Final = 0.1
 
 
 class LiveTrial(NamedTuple):
-    """A run to make; ``measures`` is true if it counts towards the result's rate."""
+    """A run to make, with the ``seed`` of its machine if it is deterministic.
+
+    ``measures`` is true if it counts towards the result's rate.
+    """
 
     number: int
     candidate: Candidate
     measures: bool
+    seed: int | None = None
 
 
 @dataclass(slots=True)
@@ -76,6 +83,8 @@ class _Tried:
     """The index that each of its faults had in the original."""
     parent: _Tried | None = None
     move: Move | None = None
+    seed: int | None = None
+    """The seed of the machine in which it always fails."""
     all: TrialCounts = field(default_factory=TrialCounts)
     fresh: TrialCounts = field(default_factory=TrialCounts)
     moves: dict[Move, tuple[Candidate, ...]] = field(default_factory=dict)
@@ -91,7 +100,7 @@ class _Tried:
     @property
     def is_credible(self) -> bool:
         """Return whether it fails often enough; losing a fault is worth a lower rate."""
-        if self.parent is None:
+        if self.parent is None or self.seed is not None:
             return True
         odds = self.parent.all.passes / (self.parent.all.failures + 1)
         has_fewer = len(self.candidate.steps) < len(self.parent.candidate.steps)
@@ -103,12 +112,22 @@ class LiveSearch:
     """A search for the smallest candidate that still fails often enough."""
 
     def __init__(
-        self, original: Candidate, symptom: Symptom, is_possible: Callable[[Candidate], bool]
+        self,
+        original: Candidate,
+        symptom: Symptom,
+        is_possible: Callable[[Candidate], bool],
+        seed: int | None = None,
     ) -> None:
-        """Begin with a run that failed; only candidates that are possible will be proposed."""
+        """Begin with a run that failed; only candidates that are possible will be proposed.
+
+        A deterministic run names the ``seed`` of its machine.
+        """
+        self.measurements = MEASUREMENTS if seed is None else 0
         self.total = TrialCounts()
         self._is_possible = is_possible
-        self._original = _Tried(original, tuple(range(len(original.steps))))
+        self._original = _Tried(original, tuple(range(len(original.steps))), seed=seed)
+        if seed is not None:
+            self._original.all = TrialCounts(begun=1, failures=1)
         self._tried = {original: self._original}
         self._under_way: dict[int, tuple[_Tried, Move] | None] = {}
         self._learn(self._original, symptom)
@@ -134,8 +153,10 @@ class LiveSearch:
         if move is None:
             result = self._result()
             is_measured = self.total.failures and result.fresh.begun >= MEASUREMENTS
-            return None if is_measured else self._begin(result, measures=True)
-        if base.all.failures < _CONFIRMED and base.spent.total() >= 3 * max(1, base.all.begun):
+            is_done = is_measured or result.seed is not None
+            return None if is_done else self._begin(result, measures=True)
+        is_doubtful = base.seed is None and base.all.failures < _CONFIRMED
+        if is_doubtful and base.spent.total() >= 3 * max(1, base.all.begun):
             return self._begin(base)
         forms = base.moves[move]
         candidate = forms[_spent(base, move) % len(forms)]
@@ -151,6 +172,7 @@ class LiveSearch:
             tally.failures += symptom is not None
             tally.passes += symptom is None
         if symptom is not None:
+            tried.seed = trial.seed
             self._learn(tried, symptom)
             if origin is not None and tried.is_credible and tried.parent is origin[0]:
                 origin[0].spent[origin[1]] -= 1
@@ -163,7 +185,10 @@ class LiveSearch:
         for tally in self._tallies(tried, measures=measures):
             tally.begun += 1
         self._under_way[self.total.begun] = origin
-        return LiveTrial(self.total.begun, tried.candidate, measures)
+        seed = None if origin is None else origin[0].seed
+        if self._original.seed is not None and tried.all.begun > 1:
+            seed = self._original.seed + self.total.begun
+        return LiveTrial(self.total.begun, tried.candidate, measures, seed)
 
     def _tallies(self, tried: _Tried, *, measures: bool) -> tuple[TrialCounts, ...]:
         return (self.total, tried.all, tried.fresh) if measures else (self.total, tried.all)

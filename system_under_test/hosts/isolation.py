@@ -108,15 +108,22 @@ def _forwarding_signals(worker: Connection) -> Iterator[set[int]]:
     """Send SIGINT and SIGTERM to ``worker`` instead of handling them; yield those that came."""
     forwarded: set[int] = set()
 
-    def forward(number: int, _: object) -> None:
+    def forward(number: int) -> None:
         forwarded.add(number)
         with suppress(OSError):  # The worker has ended.
             worker.send(number)
 
-    is_main = threading.current_thread() is threading.main_thread()
-    before = {number: signal.signal(number, forward) for number in _SIGNALS if is_main}
-    try:
+    with handling_signals(forward):
         yield forwarded
+
+
+@contextmanager
+def handling_signals(handle: Callable[[int], object]) -> Iterator[None]:
+    """Let SIGINT and SIGTERM call ``handle`` with their number, if this is the main thread."""
+    numbers = _SIGNALS if threading.current_thread() is threading.main_thread() else ()
+    before = {it: signal.signal(it, lambda number, _: handle(number)) for it in numbers}
+    try:
+        yield
     finally:
         for number, handler in before.items():
             signal.signal(number, handler or signal.SIG_DFL)

@@ -25,12 +25,12 @@ PARENT_HELP: Final = "process ID of the parent; end when the parent ends"
 """Help text for the option ``--parent``, which is passed to ``die_with_parent``."""
 
 
-def die_with_parent(parent: int) -> None:
+def die_with_parent(parent: int, number: int = signal.SIGKILL) -> None:
     """Ask the kernel to kill this process when process ``parent``, which started it, ends.
 
-    The signal is SIGKILL, because it also ends a stopped process. The kernel sends it when the
-    *thread* that started us ends, so the parent must start us from a long-lived thread. Only Linux
-    offers this; elsewhere a thread watches the parent.
+    By default the signal is SIGKILL, which also ends a stopped process. The kernel sends it when
+    the *thread* that started us ends, so the parent must start us from a long-lived thread. Only
+    Linux offers this; elsewhere a thread watches the parent.
 
     Raises:
         LiveError: The ``prctl`` call failed, or ``parent`` has already ended.
@@ -38,7 +38,7 @@ def die_with_parent(parent: int) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if not hasattr(libc, "prctl"):
         threading.Thread(target=_watch_parent, args=(parent,), daemon=True).start()
-    elif libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0:
+    elif libc.prctl(_PR_SET_PDEATHSIG, int(number)) != 0:
         raise LiveError(f"cannot set the parent-death signal: {os.strerror(ctypes.get_errno())}")
     if os.getppid() != parent:
         raise LiveError(f"process {parent} is not the parent, or has already ended")

@@ -45,6 +45,8 @@ class _Stat:
     parent: int
     state: str
     started: int
+    ticks: int
+    """The processor time that it has used, in clock ticks."""
     pending: int
     """A bit for each signal that waits for this very thread."""
 
@@ -165,6 +167,12 @@ def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
                 ) from error
 
 
+def cpu_seconds(member: TreeProcess) -> float:
+    """Return the processor time that a process has used; 0 if it is gone."""
+    stat = _stat(PROC / str(member.pid))
+    return 0.0 if stat is None else stat.ticks / os.sysconf("SC_CLK_TCK")
+
+
 def lives(member: TreeProcess) -> bool:
     """Return whether the process has not ended."""
     stat = _stat(PROC / str(member.pid))
@@ -202,7 +210,11 @@ def _stat(path: Path) -> _Stat | None:
         return None
     fields = text[text.rindex(")") + 2 :].split()
     return _Stat(
-        parent=int(fields[1]), state=fields[0], started=int(fields[19]), pending=int(fields[28])
+        parent=int(fields[1]),
+        state=fields[0],
+        started=int(fields[19]),
+        ticks=int(fields[11]) + int(fields[12]),
+        pending=int(fields[28]),
     )
 
 

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.help import YOUR_SYSTEM
 
 app = typer.Typer(rich_markup_mode=None)
@@ -25,6 +26,10 @@ def init(
         bool,
         typer.Option("--ci", help="Also write a campaign, a nox session and a GitHub workflow."),
     ] = False,
+    deterministic: Annotated[
+        bool,
+        typer.Option("--deterministic", help="With --ci: make runs that can be replayed exactly."),
+    ] = False,
 ) -> None:
     """Write a starter file for your system, or a nightly CI job.
 
@@ -34,4 +39,8 @@ def init(
     from hearsay.cli.init_ci.files import write_nightly
     from hearsay.cli.inspecting.systems import STARTER, write_start
 
-    raise typer.Exit(write_nightly(file) if ci else write_start(Path(file or STARTER)))
+    if ci:
+        raise typer.Exit(write_nightly(file, deterministic=deterministic))
+    if deterministic:
+        raise BadOption("--deterministic", "it is for the nightly job; add --ci")
+    raise typer.Exit(write_start(Path(file or STARTER)))

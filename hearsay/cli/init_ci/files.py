@@ -35,7 +35,7 @@ from hearsay.runs.system_table import SYSTEMS
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 
 
-def write_nightly(given: str | None) -> ExitCode:
+def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode:
     """Write the missing files of a nightly job for the system ``given``, and say what to do next.
 
     Raises:
@@ -55,13 +55,16 @@ def write_nightly(given: str | None) -> ExitCode:
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{inside}/{tested.system.replace('.py', '')}").strip("_")
     system = json.dumps(tested.system, ensure_ascii=False)
     campaign = _place(folder / "nightly.toml", f"nightly-{label}.toml", mark=system)
-    _write(campaign, _render("campaign", system=system))
+    _write(campaign, _render("campaign", system=system, deterministic=json.dumps(deterministic)))
     _write(folder / "known-failures.toml", _render("known"))
     named = json.dumps(campaign.name)
     noxfile = _place(folder / "noxfile.py", f"noxfile_{label}.py", mark=named)
     _write(noxfile, _render("noxfile", campaign=named))
-    remark = _write_workflow(tested, root, noxfile, label)
+    kernel = _render("kernel").decode() if deterministic else ""
+    remark = _write_workflow(tested, root, noxfile, label, kernel)
 
+    if deterministic:
+        steps.append("Build the kernel, unless you have: hearsay kernel")
     if not shutil.which("nox") and not find_spec("nox"):
         steps.append("Install nox: pip install nox")
     steps.append(f"Try it for one minute:\n     {_nox(noxfile, Path.cwd())} -- --budget 1m")
@@ -77,8 +80,13 @@ def _root_of(folder: Path) -> Path:
     return next((it for it in (folder, *folder.parents) if (it / ".git").exists()), likely)
 
 
-def _write_workflow(tested: NamedSystem, root: Path, noxfile: Path, label: str) -> list[str]:
-    """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay."""
+def _write_workflow(
+    tested: NamedSystem, root: Path, noxfile: Path, label: str, kernel: str
+) -> list[str]:
+    """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay.
+
+    ``kernel`` has the steps that deterministic runs need.
+    """
     installed, inside = metadata.distribution("hearsay"), tested.folder.relative_to(root)
     address, wheel = address_of(installed), f".github/{wheel_name(installed)}"
     driver = "" if tested.file else tested.system.partition("_")[0]
@@ -93,6 +101,7 @@ def _write_workflow(tested: NamedSystem, root: Path, noxfile: Path, label: str) 
         requirement=shlex.quote(f"hearsay{extra} @ {address}" if address else f"./{wheel}{extra}"),
         requirements=shlex.join(requirements),
         nox=nox,
+        kernel=kernel,
         folder=shlex.quote(str(inside)),
         runs=shlex.quote(str(inside / "runs")),
     )

@@ -185,7 +185,8 @@ def _workers(
 ) -> LocalWorkers | DaskWorkers:
     jobs = chosen.jobs or cores()
     if not chosen.dask and chosen.scheduler is None:
-        if chosen.jobs or not record.choices:
+        is_busy = any(choices.fixed.get("deterministic") for choices in record.choices)
+        if chosen.jobs or not record.choices or is_busy:  # A machine never waits.
             return LocalWorkers(place, jobs, meanwhile)
         if any(choices.shares_nodes for choices in record.choices):
             return LocalWorkers(place, 1, meanwhile)

@@ -216,3 +216,23 @@ def campaign(
         markdown=markdown,
     )
     raise typer.Exit(run_campaign(chosen, store))
+
+
+@app.command(rich_help_panel=YOUR_SYSTEM)
+def kernel(
+    source: Annotated[
+        Path | None,
+        typer.Option(
+            help="Build from this release of Linux, such as linux-7.2.tar.xz. "
+            "[default: Debian's package]",
+            metavar="ARCHIVE",
+        ),
+    ] = None,
+) -> None:
+    """Build the kernel for --deterministic, or show the one that is there.
+
+    It takes a few minutes and no root, and goes into your cache. See 'hearsay docs deterministic'.
+    """
+    from hearsay.cli.running.deterministic import make_kernel
+
+    raise typer.Exit(make_kernel(source))

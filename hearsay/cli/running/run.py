@@ -45,6 +45,7 @@ from hearsay.histories.quantities import list_names
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, make_run, run
+from hearsay.live.deterministic import MachineRecord
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -100,7 +101,8 @@ def _advice(options: RunOptions) -> str:
     entry = SYSTEMS.get(options.system)
     if entry is not None and entry.has_one_workload:
         system["workload"] = options.workload_alias or options.workload
-    given = as_arguments({**system, "settings": options.settings})
+    kept = {"settings": options.settings, "deterministic": options.deterministic}
+    given = as_arguments(system | kept)
     command = shlex.join(("hearsay", "campaign", *given, "--budget", "5m"))
     return f"One run shows little; to try many: {command}"
 
@@ -240,10 +242,12 @@ class StatusLine:
 # ``hearsay replay``: run a live run again.
 
 
-def replay_live(first: RunDirectory, store: Path) -> ExitCode:
-    """Make a new run with the calls and faults of ``first``; only its timing differs."""
+def replay_live(
+    first: RunDirectory, store: Path, machine: MachineRecord | None = None
+) -> JudgedRun:
+    """Make a new run with the calls and faults of ``first``, and with its ``machine`` if any."""
     record = first.read_record()
     options = replace(record.options, system=record.system_place or record.options.system)
     schedule = fitting_schedule(first, options)
     watcher = TerminalWatcher(Terminal())
-    return make_run(RunStore(store), options, watcher, schedule=schedule).exit_code
+    return make_run(RunStore(store), options, watcher, schedule=schedule, original=machine)

@@ -36,9 +36,10 @@ def shrink_run(chosen: ShrinkOptions, store: Path) -> ExitCode:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
     console, runs, began = Terminal(), RunStore(store), monotonic_seconds()
     first = runs.find(chosen.run)
-    entry = SYSTEMS.get(first.read_record().options.system)
+    options = first.read_record().options
+    entry = SYSTEMS.get(options.system)
     with interrupted_once():
-        if entry is not None and entry.shrinker:
+        if entry is not None and entry.shrinker and not options.deterministic:
             code: ExitCode | None = resolve_name(entry.shrinker)(runs, first, chosen, console)
             if code is not None:
                 return code
@@ -76,7 +77,7 @@ class _Progress:
         if now.run is not None and now.best != self.best:
             self.console.print(f"{said}; kept in {now.run.path}")
         else:
-            self.console.print(said + (f"; {_rate(now)}" if now.best else ""), style="dim")
+            self.console.print(said + (f"; {now.rate}" if now.best else ""), style="dim")
         self.best = now.best
 
 
@@ -88,6 +89,10 @@ def _conclude(shrunk: ShrinkResult, console: Console) -> ExitCode:
             f" {shrunk.troubles[-1]}",
             style="yellow",
         )
+    if shrunk.best is None and shrunk.is_exact and shrunk.total.judged:
+        said = f"{after}: no smaller run failed, but the original fails in every replay."
+        console.print(said, style="yellow")
+        return ExitCode.INVALID
     if shrunk.best is None or shrunk.run is None or shrunk.run.directory is None:
         why = (
             "It may be rare or fixed; try more --budget, or --jobs 1 if it depends on timing."
@@ -108,10 +113,5 @@ def _conclude(shrunk: ShrinkResult, console: Console) -> ExitCode:
     console.print(f"{after}: {sizes}", style="bold")
     for line in shrunk.best.schedule.describe().splitlines():
         console.print(f"  {line}")
-    console.print(f"It {_rate(shrunk)}.", style="bold")
+    console.print(f"It {shrunk.rate}.", style="bold")
     return ExitCode.INVALID
-
-
-def _rate(shrunk: ShrinkResult) -> str:
-    rate = f"{shrunk.tally.failures} of {format_count(shrunk.tally.judged, 'run')}"
-    return f"fails in {rate}" if shrunk.is_measured else f"failed in {rate} of the search"

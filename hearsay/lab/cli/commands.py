@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.completion import one_of
 from hearsay.cli.help import (
     BUILT_IN_CLUSTER,
@@ -18,7 +19,6 @@ from hearsay.cli.options import (
     JobsOption,
     RunArgument,
     StoreOption,
-    duration_option,
     takes_run_options,
 )
 from hearsay.lab.cli.cluster import commands as clusters
@@ -101,11 +101,19 @@ def replay(
         ),
     ] = False,
     until: Annotated[
-        float | None,
-        duration_option(
-            help="Repeat a simulated run up to this virtual time, then try many ways in which it"
-            " could have gone on.",
-            rich_help_panel=ONLY_BUILT_IN,
+        str | None,
+        typer.Option(
+            help="Stop at this virtual time, or at the first violation.",
+            metavar="DURATION|failure",
+        ),
+    ] = None,
+    command: Annotated[
+        str | None,
+        typer.Option(
+            "--exec",
+            help="Run this shell command in the machine at --until. $N0 is the address of n0, "
+            "$N0_DIRECTORY its directory, and $ADDRESSES lists all addresses.",
+            metavar="COMMAND",
         ),
     ] = None,
     then: Annotated[
@@ -120,7 +128,7 @@ def replay(
     jobs: Annotated[
         int,
         typer.Option(
-            help="Number of processes for --until; 0: one for each core.",
+            help="Number of processes for --then; 0: one for each core.",
             metavar="N",
             rich_help_panel=ONLY_BUILT_IN,
         ),
@@ -129,26 +137,34 @@ def replay(
 ) -> None:
     """Run a stored run again.
 
-    A simulated run is repeated exactly. A live run is repeated with the same calls and faults, but
-    with new timing.
+    A deterministic or simulated run is repeated exactly, and the two journals are compared. Any
+    other run is repeated with the same calls and faults, but with new timing.
 
-    --until lets a simulated run go on differently from that moment, once for each seed: with the
-    same planned faults, but other calls, delays, losses, elections and fault targets. That shows
-    how close a valid run came to failing. Each continuation (a "future") takes as long to compute
-    as the whole run.
+    With --until, a deterministic run stops, and leaves the nodes' files of that instant.
+
+    A simulated run goes on differently from there, once for each seed: with the same planned
+    faults, but other calls, delays, losses, elections and fault targets. That shows how close a
+    valid run came to failing.
     """
-    arguments = tuple(sys.argv[1:])
-    if until is not None or then is not None:
-        from hearsay.lab.cli.replay import try_futures
-
-        raise typer.Exit(try_futures(run, store, arguments, until_s=until, then=then, jobs=jobs))
-
+    from hearsay.cli.running.deterministic import look_inside, replay_exactly
     from hearsay.cli.running.run import replay_live
     from hearsay.runs.store import RunStore
 
-    first = RunStore(store).find(run)
-    if not simulated and not first.read_record().is_simulated:
-        raise typer.Exit(replay_live(first, store))
+    arguments, first = tuple(sys.argv[1:]), RunStore(store).find(run)
+    record = first.read_record()
+    is_exact = record.options.deterministic and not simulated and then is None
+    if command is not None and (until is None or not is_exact):
+        raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
+    if is_exact and until is not None:
+        raise typer.Exit(look_inside(first, store, until, command or ""))
+    if is_exact:
+        raise typer.Exit(replay_exactly(first, store))
+    if until is not None or then is not None:
+        from hearsay.lab.cli.replay import try_futures
+
+        raise typer.Exit(try_futures(first, store, arguments, until=until, then=then, jobs=jobs))
+    if not simulated and not record.is_simulated:
+        raise typer.Exit(replay_live(first, store).exit_code)
 
     from hearsay.lab.cli.replay import replay_simulated
 

@@ -26,7 +26,7 @@ from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
 from hearsay.lab.simulated.store import run_and_judge_simulated, write_run
 from hearsay.library.judged_run import judge_run
-from hearsay.runs.limits import seeds_of
+from hearsay.runs.limits import check_number, read_duration, seeds_of
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import of_verdict
@@ -86,24 +86,24 @@ SEEDS: Final = "0..99"
 
 
 def try_futures(
-    name: str,
+    run: RunDirectory,
     store: Path,
     arguments: tuple[str, ...],
     *,
-    until_s: float | None,
+    until: str | None,
     then: str | None,
     jobs: int,
 ) -> ExitCode:
-    """Replay a simulated run up to ``until_s``, then continue and judge it once per seed.
+    """Replay a simulated run up to ``until``, then continue and judge it once per seed.
 
     Return the worst exit code of all futures.
     """
-    if until_s is None:
+    if until is None:
         raise BadOption(
             "--then", "needs --until SECONDS, to say how much of the run to replay first"
         )
     console = Terminal()
-    run = RunStore(store).find(name)
+    check_number("until", until_s := read_duration("until", until))
     plan = _plan(run, until_s, console)
     try:
         seeds = seeds_of(SEEDS if then is None else then)
@@ -151,7 +151,8 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     if not run.read_record().is_simulated:
         raise BadOption(
             "--until",
-            f"{run.path} is a live run, and only simulated runs can branch into futures;"
+            f"{run.path} is a live run; only deterministic runs stop at a given time, and only"
+            " simulated runs can branch into futures;"
             f" to make a similar simulated run: {run.command('replay', '--simulated')}",
         )
     plan = read_plan(run)

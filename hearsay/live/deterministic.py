@@ -1,0 +1,267 @@
+"""Make an ordinary live run inside a machine, so that it can be replayed exactly.
+
+The run is judged outside: the budgets of checkers are deadlines, and inside they would never end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from itertools import zip_longest
+from pathlib import Path
+from typing import Final, NoReturn
+
+import msgspec
+from msgspec import Struct, structs
+
+from hearsay.base.files import digest_of, read_json, replace_file, writing
+from hearsay.base.names import Nanos
+from hearsay.base.wall_clock import RunClock
+from hearsay.driver.system_file import prepare
+from hearsay.histories.op import FOREVER
+from hearsay.live.executor import LiveRun, Watcher
+from hearsay.live.run import Incomplete, Reporter, pass_on, run_isolated, run_live
+from hearsay.live.run_loop import run_in_loop
+from hearsay.live.system import LiveSystem
+from hearsay.machine.first_process import INSIDE, START_NS, tell
+from hearsay.machine.kernel import find_kernel
+from hearsay.machine.machine import Job, Surroundings, await_start, call_inside
+from hearsay.machine.settings import MachineSettings, machine_settings
+from hearsay.nemesis import schedule as schedules
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory
+from hearsay.system_under_test.hosts.host import on
+from hearsay.system_under_test.node import Node
+
+COMMAND_MAX_S: Final = 60.0
+"""The time limit of ``--exec``, in virtual time."""
+
+
+class MachineRecord(Struct, frozen=True, kw_only=True):
+    """The contents of ``machine.json``: what a replay needs, and what it is compared with.
+
+    Attributes:
+        kernel, journal: Their digests.
+        interrupt_ns: The virtual time at which Ctrl-C took effect, if it came.
+        files: The digest of each file that the run has read, by its path.
+    """
+
+    kernel: str
+    journal: str
+    settings: MachineSettings
+    surroundings: Surroundings
+    stop_on_violation: bool
+    interrupt_ns: int | None
+    files: dict[str, str]
+
+
+class VirtualClock(RunClock):
+    """The time of a run in a machine, as far as the machine has told it."""
+
+    def __init__(self) -> None:
+        self.began_at = START_NS
+        self._now = 0
+
+    def now(self) -> Nanos:
+        return Nanos(self._now)
+
+    def set(self, now: int) -> None:
+        self._now = now
+
+
+class _Asked(Struct, frozen=True, kw_only=True):
+    """The run that the machine makes; at ``until_ns`` it runs ``command`` instead."""
+
+    options: RunOptions
+    schedule: str
+    stop_on_violation: bool
+    until_ns: int = FOREVER
+    command: str = ""
+
+
+def read_machine(run: RunDirectory) -> MachineRecord:
+    """Read ``machine.json``; raise ``BadInput`` if it is missing or malformed."""
+    return read_json(run.machine, MachineRecord)
+
+
+def run_deterministic(
+    run: RunDirectory,
+    schedule: Schedule,
+    clock: VirtualClock,
+    watcher: Watcher,
+    *,
+    stop_on_violation: bool = False,
+    original: MachineRecord | None = None,
+) -> Incomplete | None:
+    """Do what ``run_live`` does, for the options in the record of ``run``.
+
+    A replay names its ``original``.  Further errors are those of ``call_inside``.
+    """
+    stop_on_violation = original.stop_on_violation if original else stop_on_violation
+    job = _job(_asked(run, schedule, stop_on_violation=stop_on_violation), run, original)
+    done = call_inside(job, run.path, hear=partial(pass_on, watcher), tick=clock.set)
+    with writing(run.path):
+        record = MachineRecord(
+            kernel=digest_of(find_kernel()),
+            journal=digest_of(run.journal),
+            settings=job.settings,
+            surroundings=job.surroundings,
+            stop_on_violation=stop_on_violation,
+            interrupt_ns=None if done.interrupt_ns == FOREVER else done.interrupt_ns,
+            files=done.files,
+        )
+        replace_file(run.machine, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    incomplete: Incomplete | None = done.answer
+    return incomplete
+
+
+def replay_until(
+    run: RunDirectory, until_ns: int, command: str, target: RunDirectory
+) -> tuple[tuple[str, int] | None, dict[str, str]]:
+    """Replay ``run`` up to a time of its journal, and leave the files of then in ``target``.
+
+    Return the output and the exit code of the shell ``command``, if it ran then; and the digests of
+    the files that were read.
+    """
+    original = read_machine(run)
+    asked = _asked(run, run.read_schedule(), stop_on_violation=original.stop_on_violation)
+    if command:
+        asked = structs.replace(asked, until_ns=until_ns, command=command)
+    job = structs.replace(_job(asked, run, original), until_ns=until_ns, lingers=bool(command))
+    done = call_inside(job, target.path)
+    if done.interrupt_ns < job.interrupt_ns:
+        raise KeyboardInterrupt
+    return done.answer if isinstance(done.answer, tuple) else None, done.files
+
+
+def _asked(run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool) -> _Asked:
+    record = run.read_record()
+    system = record.system_place or record.options.system
+    # It must not matter whether the schedule was planned or read: planning leaves notes.
+    plain = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
+    return _Asked(
+        options=structs.replace(record.options, system=system, **plain),
+        schedule=schedules.encode(schedule).decode(),
+        stop_on_violation=stop_on_violation,
+    )
+
+
+def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Job:
+    options, around = run.read_record().options, Surroundings.here()
+    if original is not None and Path(original.surroundings.folder).is_dir():
+        # A replay may be started anywhere, but it must use the packages that are installed now.
+        modules = tuple(dict.fromkeys((*around.modules, *original.surroundings.modules)))
+        around = structs.replace(original.surroundings, modules=modules)
+    return Job(
+        function=f"{__name__}:{_inside.__name__}",
+        argument=msgspec.json.encode(asked).decode(),
+        settings=original.settings if original else machine_settings(options.machine, options.seed),
+        surroundings=around,
+        interrupt_ns=(original and original.interrupt_ns) or FOREVER,
+    )
+
+
+# --------------------------------------------------------------------------------------
+# Compare a replay with its original.
+
+
+def first_difference(
+    original: RunDirectory, replay: RunDirectory, *, is_partial: bool = False
+) -> tuple[int, str, str] | None:
+    """Return the number of the first line in which two journals differ, and that line of each.
+
+    If the replay ``is_partial``, it may end earlier.
+    """
+    ours, theirs = (
+        it.journal.read_text(encoding="utf-8").splitlines() if it.journal.exists() else []
+        for it in (original, replay)
+    )
+    pairs = zip_longest(ours[: len(theirs)] if is_partial else ours, theirs, fillvalue="(its end)")
+    differing = ((number, *pair) for number, pair in enumerate(pairs, 1) if pair[0] != pair[1])
+    return next(differing, None)
+
+
+def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:
+    """Name what has changed since a run; ``files`` are those that its replay has read."""
+    record = read_machine(original)
+    if digest_of(original.journal) != record.journal:
+        yield "the original's journal"
+    if digest_of(find_kernel()) != record.kernel:
+        yield "the kernel"
+    yield from (path for path, digest in files.items() if record.files.get(path, digest) != digest)
+    yield from (f"{path} (it is gone)" for path in record.files if not Path(path).exists())
+
+
+# --------------------------------------------------------------------------------------
+# Inside the machine.
+
+
+class _Looked(Exception):
+    """Ends a run after ``--exec``; its arguments are the command's output and exit code."""
+
+
+def _inside(argument: str) -> Incomplete | tuple[str, int] | None:
+    asked = msgspec.json.decode(argument, type=_Asked)
+    schedule = schedules.decode(asked.schedule.encode())
+    system, options = prepare(asked.options, schedule)
+    run, clock = RunDirectory(INSIDE), RunClock()
+    clock.began_at = START_NS
+    run.nodes.mkdir()
+
+    def on_begin(live: LiveRun, running: LiveSystem) -> None:
+        # Every run sets this timer, or a replay with a command would differ from the start.
+        seconds = (asked.until_ns - clock.now()) / 1e9
+        look = partial(_look, asked.command, running)
+        asyncio.get_running_loop().call_later(seconds, live.divert, look)
+
+    live = partial(
+        run_live,
+        *(options, run, schedule, clock),
+        system=system,
+        stop_on_violation=asked.stop_on_violation,
+        on_begin=on_begin,
+    )
+    watcher = Reporter(partial(tell, "news"))
+    await_start()
+    try:
+        if system.network == "hosts":
+            return run_isolated(live, watcher, run.path)
+        return run_in_loop(live(watcher))
+    except _Looked as looked:
+        output, code = looked.args
+        return output, code
+
+
+async def _look(command: str, running: LiveSystem) -> NoReturn:
+    output = INSIDE / "command.log"  # A pipe would stay open while a child of the command runs.
+    with on(running.harness), output.open("wb") as file:
+        shell = await asyncio.create_subprocess_shell(
+            command,
+            stdout=file,
+            stderr=file,
+            env=os.environ | dict(_variables(running.nodes.all)),
+            start_new_session=True,
+        )
+    with suppress(TimeoutError):
+        await asyncio.wait_for(shell.wait(), COMMAND_MAX_S)
+    if shell.returncode is None:
+        os.killpg(shell.pid, signal.SIGKILL)
+    code = await shell.wait()
+    raise _Looked(output.read_text(errors="replace"), code)
+
+
+def _variables(nodes: tuple[Node, ...]) -> Iterator[tuple[str, str]]:
+    """Yield the environment variables that tell a command where the nodes are."""
+    yield "ADDRESSES", ",".join(f"{node.host}:{node.port()}" for node in nodes)
+    for node in nodes:
+        name = node.name.upper()
+        yield name, f"{node.host}:{node.port()}"
+        yield f"{name}_DIRECTORY", str(node.directory)
+        for service, port in node.ports.items():
+            yield f"{name}_{re.sub(r'[^A-Z0-9]', '_', service.upper())}", f"{node.host}:{port}"

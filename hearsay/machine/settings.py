@@ -1,0 +1,50 @@
+"""The settings of a machine, as ``--machine NAME=VALUE`` gives them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct, structs
+
+from hearsay.base.errors import BadOption
+from hearsay.base.spelling import not_one_of
+
+
+class MachineSettings(Struct, frozen=True, kw_only=True, rename="kebab"):
+    """What decides the timing in a machine, and its size.
+
+    Attributes:
+        seed: The source of all chance in it: the cost of each call, and what programs draw.
+        call_ns: The mean cost of a system call.
+        sync_us: The mean cost of ``fsync`` and ``fdatasync``.
+        stall_every: One system call in so many puts its thread to sleep; 0 for none.
+        stall_us: The longest such sleep.
+        memory_mb: Its memory, which also holds the files that nodes write.
+    """
+
+    seed: int
+    call_ns: Annotated[int, Meta(ge=500, le=20_000)] = 2_000
+    sync_us: Annotated[int, Meta(ge=0, le=500_000)] = 1_000
+    stall_every: Annotated[int, Meta(ge=0, le=1_000_000_000)] = 0
+    stall_us: Annotated[int, Meta(ge=0, le=500_000)] = 20_000
+    memory_mb: Annotated[int, Meta(ge=128, le=1_000_000)] = 2_048
+
+
+def machine_settings(given: Mapping[str, str], seed: int) -> MachineSettings:
+    """Return the settings with the ``given`` values; ``seed`` is the default of its own.
+
+    Raises:
+        BadInput: A name is unknown, or a value is no whole number in its range.
+    """
+    kinds = {field.encode_name: field for field in structs.fields(MachineSettings)}
+    values = {"seed": seed}
+    for name, text in given.items():
+        if (field := kinds.get(name.replace("_", "-"))) is None:
+            raise BadOption("--machine", not_one_of(name, kinds))
+        try:
+            values[field.name] = msgspec.convert(text, field.type, strict=False)
+        except msgspec.ValidationError as error:
+            raise BadOption("--machine", f"{name}={text}: {error}") from error
+    return MachineSettings(**values)
