@@ -19,7 +19,7 @@ import struct
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import IO, Any, Final
 
 DOOR: Final = Path("/run/door")
 """The one folder of the host that can be written.  It has the next three files."""
@@ -36,7 +36,7 @@ _TICK_NS: Final = 100_000_000
 _KNOBS: Final = Path("/sys/module/seeded/parameters")
 _WAKERS: Final = (signal.SIGCHLD, signal.SIGUSR1)
 _SET_FLAGS, _UP, _POWER_OFF = 0x8914, 1, 0x4321FEDC
-_CHUNK: Final = 1 << 16
+_CHUNK: Final = 1 << 22
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 
 
@@ -148,14 +148,20 @@ def _copy_out() -> None:
 
 
 def _copy_sparsely(source: Path, target: Path) -> None:
-    """Copy a file without its zeros: databases reserve hundreds of megabytes for their logs."""
+    """Copy a file without its holes: databases reserve hundreds of megabytes for their logs."""
     with source.open("rb", buffering=0) as reading, target.open("wb", buffering=0) as writing:
-        while chunk := reading.read(_CHUNK):
-            if chunk == bytes(len(chunk)):
-                writing.seek(len(chunk), os.SEEK_CUR)
-            else:
-                writing.write(chunk)
-        writing.truncate()
+        writing.truncate(reading.seek(0, os.SEEK_END))
+        end = 0
+        while (start := _next_data(reading, end)) is not None:
+            end = min(reading.seek(start, os.SEEK_HOLE), start + _CHUNK)
+            os.pwrite(writing.fileno(), os.pread(reading.fileno(), end - start, start), start)
+
+
+def _next_data(file: IO[bytes], offset: int) -> int | None:
+    try:
+        return file.seek(offset, os.SEEK_DATA)
+    except OSError:
+        return None
 
 
 def main() -> None:
