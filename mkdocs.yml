@@ -55,6 +55,7 @@ nav:
       - elsewhere.md
       - faults.md
       - report.md
+      - deterministic.md
       - campaigns.md
       - ci.md
       - dask.md

@@ -16,6 +16,7 @@ from pathlib import Path
 import nox
 
 from hearsay.base.operating_system import cores
+from hearsay.machine.kernel import TOOLS, NoSource, build_kernel
 from hearsay.runs.system_table import SYSTEMS
 
 nox.options.sessions = ["lint", "tests"]
@@ -129,6 +130,20 @@ def deep(session: nox.Session) -> None:
     session.run(*PYTEST, *RANDOMIZED, "--histories", "150", *session.posargs, env=profile)
     for side in ("low", "high"):
         session.run(*PYTEST, *RANDOMIZED, "--thresholds", side, "tests/checker", "tests/histories")
+
+
+@nox.session
+def deterministic(session: nox.Session) -> None:
+    """Build the kernel of deterministic runs unless it is there, and test them."""
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES, *TOOLS.values())
+    try:
+        build_kernel(None, lambda *_: None)
+    except NoSource as error:
+        session.skip(str(error))
+    session.run(
+        *PYTEST, "-m", "deterministic", "tests/hearsay/machine", "tests/docs", *session.posargs
+    )
 
 
 @nox.session

@@ -42,7 +42,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 use_kernel_cache()
 collect_seldom()
 
-ASKED_FOR = ("browser", "deep")
+ASKED_FOR = ("browser", "deep", "deterministic")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

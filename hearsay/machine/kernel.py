@@ -31,7 +31,7 @@ ADDITIONS: Final = Path(__file__).with_name("linux")
 Progress: TypeAlias = Callable[[str, float | None], None]
 """Gets what is being done, and the share of it that is done if that is known."""
 
-_TOOLS: Final = {name: name for name in ("gcc", "make", "flex", "bison", "bc", "tar")} | {
+TOOLS: Final = {name: name for name in ("gcc", "make", "flex", "bison", "bc", "tar")} | {
     "xz": "xz-utils",
     "strip": "binutils",
 }
@@ -111,7 +111,7 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
         return kernel
     if source is not None and not source.is_file():
         raise BadOption("--source", f"{source}: no such file")
-    if missing := [package for tool, package in _TOOLS.items() if not shutil.which(tool)]:
+    if missing := [package for tool, package in TOOLS.items() if not shutil.which(tool)]:
         raise EnvironmentFailure(
             f"building the kernel needs {join_names(missing)}; try: apt install"
             f" {' '.join(missing)} libc6-dev"

@@ -83,9 +83,13 @@ def parse(arguments: Sequence[str], *, values: bool) -> None:
         assert {word for word in rest if word.startswith("--")} <= {*known, "--help"}, arguments
 
 
-@pytest.mark.deep
+def marked(page: Path) -> Any:
+    needs_kernel = page.stem == "deterministic"
+    return pytest.param(page, marks=pytest.mark.deterministic if needs_kernel else pytest.mark.deep)
+
+
 @pytest.mark.live
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
+@pytest.mark.parametrize("page", [marked(page) for page in PAGES], ids=name_of)
 def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -> None:
     for name in LINKED:
         (tmp_path / name).symlink_to(ROOT / name)

@@ -116,4 +116,23 @@ def test_the_end_of_the_budget_goes_to_measuring() -> None:
     assert first is not None
     search.record(first, symptom(first.candidate, ns(5)))
     rest = list(iter(lambda: search.propose(is_late=True), None))
-    assert [one[1:] for one in rest] == [(first.candidate, True)] * MEASUREMENTS
+    assert [one[1:3] for one in rest] == [(first.candidate, True)] * MEASUREMENTS
+
+
+@pytest.mark.parametrize("rate", [1, 0.5, 0])
+def test_deterministic_trials_never_repeat_and_the_result_has_failed(rate: float) -> None:
+    outcomes: dict[tuple[Candidate, int | None], bool] = {}
+    rng = random.Random(1)
+    search = LiveSearch(ORIGINAL, symptom(ORIGINAL, ns(37)), lambda _: True, seed=100)
+    while (trial := search.propose()) is not None:
+        one = trial.candidate
+        assert one != ORIGINAL
+        assert (one, trial.seed) not in outcomes
+        assert outcomes or trial.seed == 100  # The seed that failed is the most promising.
+        fails = outcomes[one, trial.seed] = {CUT, KILL} <= set(
+            faults_of(one)
+        ) and rng.random() < rate
+        search.record(trial, symptom(one, one.time_ns) if fails else None)
+    failed = [one for (one, _), fails in outcomes.items() if fails]
+    assert search.best == (failed[-1] if rate else None)
+    assert search.best is None or faults_of(search.best) == [CUT, KILL]

@@ -92,6 +92,16 @@ def test_our_own_workflow_begins_with_the_one_that_users_get() -> None:
     assert (ROOT / ".github/workflows/nightly.yml").read_text()[: len(theirs)] == theirs
 
 
+def test_a_deterministic_job_builds_and_caches_the_kernel_before_its_campaign() -> None:
+    write_nightly(None, deterministic=True)
+    workflow = yaml.safe_load(Path(".github/workflows/hearsay.yml").read_text())
+    steps = [step.get("run") or step["uses"] for step in workflow["jobs"]["nightly"]["steps"]]
+    built = next(place for place, step in enumerate(steps) if "hearsay kernel" in step)
+    assert "cache/save" in steps[built + 1]
+    assert "nox -s nightly" in steps[built + 2]
+    assert tomllib.loads(Path("nightly.toml").read_text())["matrix"][0]["deterministic"] is True
+
+
 def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

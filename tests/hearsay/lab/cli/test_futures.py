@@ -50,18 +50,18 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
 
 
 def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
-    run = stored(tmp_path).path.name
-    for until_s, then, problem in (
-        (60.0, "0", r"--until: .* ends after \d+\.\d+ s"),
-        (3.0, "9..1", "--then: .* is an empty range"),
+    run = stored(tmp_path)
+    for until, then, problem in (
+        ("60", "0", r"--until: .* ends after \d+\.\d+ s"),
+        ("3s", "9..1", "--then: .* is an empty range"),
         (None, "0", "--then: needs --until"),
     ):
         with pytest.raises(BadInput, match=problem):
-            try_futures(run, tmp_path, (), until_s=until_s, then=then, jobs=1)
+            try_futures(run, tmp_path, (), until=until, then=then, jobs=1)
 
 
 def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
     options = draw_plan(1, {"time_s": 5.0}).options
     run = RunStore(tmp_path).create(record_of(options, "hearsay run --seed 1", (), 17))
     with pytest.raises(BadInput, match=f"hearsay replay {run.path} --simulated"):
-        try_futures("latest", tmp_path, (), until_s=1.0, then=None, jobs=1)
+        try_futures(run, tmp_path, (), until="1", then=None, jobs=1)

@@ -1,0 +1,250 @@
+"""Deterministic runs, in a real machine: ``nox -s deterministic`` builds its kernel."""
+
+from __future__ import annotations
+
+import compileall
+import json
+import os
+import select
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.journal import read_journal
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.system_under_test.processes import tree
+from tests.commands import command, hearsay
+from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
+
+pytestmark = [pytest.mark.deterministic, pytest.mark.live]
+
+STORE = ("--system", "system.py", "--deterministic", "--seed", "2")
+FAILING = (*STORE, "--faults", "kill", "--time", "12")
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """Return a folder with the tutorial's store, which loses writes when it is killed."""
+    for name in ("server.py", "system.py"):
+        shutil.copy(ROOT / "docs" / "store" / name, tmp_path)
+    return tmp_path
+
+
+def say(project: Path, *arguments: str | Path, code: int) -> str:
+    done = hearsay(*arguments, cwd=project)
+    assert done.returncode == code, done
+    return done.stdout + done.stderr
+
+
+def made(project: Path, *arguments: str | Path, code: int) -> RunDirectory:
+    say(project, *arguments, code=code)
+    return latest(project)
+
+
+def latest(project: Path) -> RunDirectory:
+    return RunStore(project / "runs").find("latest")
+
+
+def records(run: RunDirectory) -> dict[Path, bytes]:
+    files = (*run.path.rglob("*.jsonl"), *run.path.rglob("*.log"))
+    return {path.relative_to(run.path): path.read_bytes() for path in files}
+
+
+def edit(file: Path, old: str, new: str) -> None:
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new))
+
+
+def at_start(project: Path, code: str) -> None:
+    edit(project / "server.py", "asyncio.run(main())", f"{code}\nasyncio.run(main())")
+
+
+@contextmanager
+def under_way(project: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Yield a long run, as soon as its console has shown the first fault."""
+    typed = command("run", *STORE, "--faults", "pause", "--time", "10m")
+    with subprocess.Popen(typed, cwd=project, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        shown = b""
+        while b"pause n0" not in shown:
+            assert select.select([process.stdout], [], [], TIMEOUT_S)[0]
+            assert (more := os.read(process.stdout.fileno(), 1 << 16)), shown
+            shown += more
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "--faults partition,kill,pause --time 10",
+        "--system examples/workload.py --network hosts --faults connections,clock,disk --time 14",
+        "--system examples/workload.py --faults power,crash --machine stall-every=200 --time 12",
+        "--system maelstrom --workload broadcast --set bin=examples/maelstrom/broadcast.py"
+        " --faults partition --time 8",
+    ],
+)
+def test_the_same_options_give_the_same_records(typed: str, tmp_path: Path) -> None:
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
+    runs = []
+    for _ in range(2):
+        done = hearsay("run", *typed.split(), "--deterministic", "--seed", "1", cwd=tmp_path)
+        assert done.returncode in (0, 1), done
+        runs.append(latest(tmp_path))
+    assert runs[0] != runs[1]
+    assert records(runs[0]) == records(runs[1])
+    assert any(isinstance(it, FaultBegan) for it in read_journal(runs[0].journal).events)
+
+
+def test_a_replay_is_identical_whatever_else_has_changed_but_another_seed_is_not(
+    project: Path,
+) -> None:
+    (project / "helper.py").write_text("import json\n")
+    at_start(project, "import helper")
+    first = made(project, "run", *FAILING, code=1)
+    assert (first.nodes / "n0" / "store.log").stat().st_size  # A failed run keeps its data.
+    compileall.compile_dir(project, quiet=1, maxlevels=0)
+    for number in range(2_000):
+        (project / f"unrelated-{number}.txt").touch()
+    said = say(ROOT, "replay", first.path, "--store", project / "runs", code=1)
+    assert "The replay is identical" in said
+    assert records(latest(project)) == records(first)
+    hearsay("run", *FAILING, "--machine", "seed=3", cwd=project)
+    assert latest(project).journal.read_bytes() != first.journal.read_bytes()
+
+
+def test_a_replay_that_differs_names_the_line_and_the_file(project: Path) -> None:
+    made(project, "run", *FAILING, code=1)
+    edit(project / "server.py", 'file.open("a")', 'file.open("a", buffering=1)')
+    said = say(project, "replay", code=0)
+    assert "The replay differs" in said
+    assert "first in line " in said
+    changed = [line.split()[1] for line in said.splitlines() if line.startswith("  changed")]
+    assert changed == [str(project / "server.py")]
+
+
+@pytest.mark.parametrize("seed", ["1", "2", "3"])
+def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) -> None:
+    fault = '[[fault]]\nat = "{} s"\nlasts = "1 s"\nkind = "{}"\ntarget = "n0"\n'
+    journals = []
+    for last in ("", fault.format(3, "kill"), fault.format(3, "pause")):
+        (project / "faults.toml").write_text(fault.format(1, "pause") + last)
+        typed = ("--schedule", "faults.toml", "--time", "5", "--seed", seed)
+        hearsay("run", *STORE, *typed, cwd=project)
+        journals.append(read_journal(latest(project).journal).events[1:])
+    second = [place for place, it in enumerate(journals[1]) if isinstance(it, FaultBegan)][1]
+    assert journals[0][: second - 1] == journals[1][: second - 1] == journals[2][: second - 1]
+    assert journals[0] != journals[1] != journals[2]
+
+
+def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) -> None:
+    edit(project / "server.py", "FLUSH_INTERVAL_S = 1.0", "FLUSH_INTERVAL_S = 0.5")
+    first = made(project, "run", *FAILING, code=1)
+    assert "identical to the original" in say(project, "replay", "--until", "2s", code=0)
+    early = (first.path / "until-2.000000s/nodes/n0/store.log").read_bytes()
+    whole = (first.nodes / "n0" / "store.log").read_bytes()
+    assert 0 < len(early) < len(whole)
+    assert whole.startswith(early)
+    (project / "ask.py").write_text(
+        "import socket, sys\n"
+        "file = socket.create_connection(sys.argv[1].split(':')).makefile('rw')\n"
+        """print('{"f": "get", "key": "k0"}', file=file, flush=True)\n"""
+        "print('answer', file.readline())\n"
+    )
+    asking = f"{sys.executable} ask.py $N0 && ls $N0_DIRECTORY"
+    said = say(project, "replay", "--until", "failure", "--exec", asking, code=0)
+    assert all(it in said for it in ("identical", 'answer {"value"', "store.log"))
+    assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
+    assert "the run ended at" in say(project, "replay", "--until", "1h", code=2)
+    assert latest(project) == first
+
+
+def test_a_shrunk_run_always_fails_and_so_do_its_command_and_its_test(project: Path) -> None:
+    first = made(project, "run", *FAILING, code=1)
+    assert "It fails in every replay" in say(project, "shrink", "--runs", "8", code=1)
+    shrunk = latest(project)
+    assert shrunk.read_record().options.time_s < first.read_record().options.time_s
+    assert "The replay is identical" in say(project, "replay", code=1)
+    again = made(project, *shrunk.read_record().command.split()[1:], code=1)
+    assert again.journal.read_bytes() == shrunk.journal.read_bytes()
+    test = (sys.executable, "-m", "pytest", shrunk.regression_test, "--basetemp", project / "t")
+    done = subprocess.run(test, cwd=project, capture_output=True, timeout=TIMEOUT_S, check=False)
+    assert done.returncode == 1, done
+    [journal] = (project / "t").glob("*0/*/*/journal.jsonl")
+    assert journal.read_bytes() == shrunk.journal.read_bytes()
+
+
+def test_a_campaign_varies_the_machine_and_its_failure_replays(project: Path) -> None:
+    typed = ("--faults", "kill", "--time", "8", "--budget", "40", "--seed", "1")
+    say(project, "campaign", "system.py", "--deterministic", *typed, code=1)
+    assert "The replay is identical" in say(project, "replay", "latest-failed", code=1)
+
+
+def test_the_plugin_takes_a_class_from_the_file_of_a_test(project: Path) -> None:
+    (project / "test_store.py").write_text(
+        "import pytest, system\n"
+        "class Mine(system.Store): ...\n"
+        "@pytest.mark.hearsay(system=Mine(), faults='none', time=2, deterministic=True)\n"
+        "def test_it(hearsay_live): assert hearsay_live().directory.machine.exists()\n"
+    )
+    test = (sys.executable, "-P", "-m", "pytest")
+    done = subprocess.run(test, cwd=project, capture_output=True, timeout=TIMEOUT_S, check=False)
+    assert done.returncode == 0, done
+
+
+def test_a_run_that_was_stopped_at_a_violation_replays(project: Path) -> None:
+    said = say(project, "run", *FAILING, "--stop-on-violation", code=1)
+    assert "stopped at a violation" in said
+    assert "The replay is identical" in say(project, "replay", code=1)
+
+
+def test_a_run_that_was_interrupted_replays(project: Path) -> None:
+    with under_way(project) as process:
+        process.send_signal(signal.SIGINT)
+        assert process.wait(TIMEOUT_S) == 3
+    assert json.loads(latest(project).machine.read_text())["interrupt_ns"]
+    assert "The replay is identical" in say(project, "replay", code=3)
+
+
+def test_the_machine_dies_with_hearsay(project: Path) -> None:
+    with under_way(project) as process:
+        family = tree.living(process.pid)
+    assert len(family) > 3
+    wait_until_dead(*(member.pid for member in family))
+
+
+def test_nodes_can_write_to_tmp_but_change_nothing_outside(project: Path) -> None:
+    mark = Path("/tmp", f"{project.name}-{os.getpid()}")  # noqa: S108  It is never made.
+    at_start(project, f"Path({str(mark)!r}).write_text('x'); print('written', flush=True)")
+    run = made(project, "run", *STORE, "--faults", "none", "--time", "1", code=0)
+    assert "written" in run.logs()["n0"].read_text()
+    assert not mark.exists()
+
+
+def test_a_program_that_spins_is_named_and_the_logs_survive(project: Path) -> None:
+    at_start(project, "print('here', flush=True)\nwhile True: pass")
+    said = say(project, "run", *FAILING, code=4)
+    assert all(it in said for it in ("of n0 spins without any system call", "server.py"))
+    assert "here" in latest(project).logs()["n0"].read_text()
+
+
+def test_a_lack_of_memory_is_not_the_systems_fault(project: Path) -> None:
+    at_start(project, "ballast = b'x' * (300 << 20)")
+    said = say(project, "run", *FAILING, "--machine", "memory-mb=256", code=4)
+    assert "raise --machine memory-mb" in said
+
+
+def test_a_node_that_cannot_start_is_reported_as_in_a_live_run(project: Path) -> None:
+    at_start(project, "raise SystemExit('no licence')")
+    said = say(project, "run", *FAILING, code=4)
+    assert "no licence" in said
+    assert "/run/hearsay" not in said
