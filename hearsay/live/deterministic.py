@@ -21,6 +21,7 @@ from msgspec import Struct, structs
 
 from hearsay.base.files import digest_of, read_json, replace_file, writing
 from hearsay.base.names import Nanos
+from hearsay.base.seeds import derive
 from hearsay.base.wall_clock import RunClock
 from hearsay.driver.system_file import prepare
 from hearsay.histories.op import FOREVER
@@ -81,6 +82,7 @@ class _Asked(Struct, frozen=True, kw_only=True):
     options: RunOptions
     schedule: str
     stop_on_violation: bool
+    rest_s: float = 0
     until_ns: int = FOREVER
     command: str = ""
 
@@ -158,10 +160,13 @@ def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Jo
         # A replay may be started anywhere, but it must use the packages that are installed now.
         modules = tuple(dict.fromkeys((*around.modules, *original.surroundings.modules)))
         around = structs.replace(original.surroundings, modules=modules)
+    settings = original.settings if original else machine_settings(options.machine, options.seed)
+    # Nodes start in no time here, so faults would always meet their timers in the same phase.
+    asked = structs.replace(asked, rest_s=derive(settings.seed, "rest").random())
     return Job(
         function=f"{__name__}:{_inside.__name__}",
         argument=msgspec.json.encode(asked).decode(),
-        settings=original.settings if original else machine_settings(options.machine, options.seed),
+        settings=settings,
         surroundings=around,
         interrupt_ns=(original and original.interrupt_ns) or FOREVER,
     )
@@ -225,6 +230,7 @@ def _inside(argument: str) -> Incomplete | tuple[str, int] | None:
         *(options, run, schedule, clock),
         system=system,
         stop_on_violation=asked.stop_on_violation,
+        rest_s=asked.rest_s,
         on_begin=on_begin,
     )
     watcher = Reporter(partial(tell, "news"))

@@ -82,6 +82,7 @@ async def run_live(
     *,
     system: System,
     stop_on_violation: bool = False,
+    rest_s: float = 0,
     on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
 ) -> Incomplete | None:
     """Run a cluster with clients and faults; write the journal and the traces to ``run``.
@@ -91,6 +92,7 @@ async def run_live(
     Args:
         system: The system that ``options`` names, as ``prepare`` returns it.
         stop_on_violation: If true, end the run as soon as a violation is certain.
+        rest_s: How long the nodes are left alone after their start.
         on_begin: Called when the nodes are ready, before the first call.
 
     Returns:
@@ -132,6 +134,7 @@ async def run_live(
                 observer = Observer(running, run.observations, clock.now)
                 await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
+                await asyncio.sleep(rest_s)
                 await _await_first_settling(options, run, running)
                 driver.extend_limits(Nanos(round(running.nodes.patience_s * 1e9)))
                 knows_roles = running.polling.knows_roles() or bool(run.traces())

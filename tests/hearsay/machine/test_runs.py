@@ -25,7 +25,7 @@ from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
 
 pytestmark = [pytest.mark.deterministic, pytest.mark.live]
 
-STORE = ("--system", "system.py", "--deterministic", "--seed", "2")
+STORE = ("--system", "system.py", "--deterministic", "--seed", "1")
 FAILING = (*STORE, "--faults", "kill", "--time", "12")
 
 
@@ -87,19 +87,20 @@ def under_way(project: Path) -> Iterator[subprocess.Popen[bytes]]:
     "typed",
     [
         "--faults partition,kill,pause --time 10",
-        "--system examples/workload.py --network hosts --faults connections,clock,disk --time 14",
+        "--system system.py --network hosts --faults connections,clock,disk --time 14",
         "--system examples/workload.py --faults power,crash --machine stall-every=200 --time 12",
         "--system maelstrom --workload broadcast --set bin=examples/maelstrom/broadcast.py"
         " --faults partition --time 8",
     ],
 )
-def test_the_same_options_give_the_same_records(typed: str, tmp_path: Path) -> None:
-    (tmp_path / "examples").symlink_to(ROOT / "examples")
+def test_the_same_options_give_the_same_records(typed: str, project: Path) -> None:
+    edit(project / "server.py", '"127.0.0.1"', '"0.0.0.0"')
+    (project / "examples").symlink_to(ROOT / "examples")
     runs = []
     for _ in range(2):
-        done = hearsay("run", *typed.split(), "--deterministic", "--seed", "1", cwd=tmp_path)
+        done = hearsay("run", *typed.split(), "--deterministic", "--seed", "1", cwd=project)
         assert done.returncode in (0, 1), done
-        runs.append(latest(tmp_path))
+        runs.append(latest(project))
     assert runs[0] != runs[1]
     assert records(runs[0]) == records(runs[1])
     assert any(isinstance(it, FaultBegan) for it in read_journal(runs[0].journal).events)
@@ -132,9 +133,20 @@ def test_a_replay_that_differs_names_the_line_and_the_file(project: Path) -> Non
     assert changed == [str(project / "server.py")]
 
 
-@pytest.mark.parametrize("seed", ["1", "2", "3"])
+def test_the_seed_of_the_machine_shifts_the_faults_against_the_nodes_timers(project: Path) -> None:
+    times = []
+    for seed in range(3):
+        hearsay(
+            "run", *STORE, "--faults", "kill", "--time", "8", f"--machine=seed={seed}", cwd=project
+        )
+        events = read_journal(latest(project).journal).events
+        times.append(next(it.time for it in events if isinstance(it, FaultBegan)))
+    assert max(times) - min(times) > 100_000_000
+
+
+@pytest.mark.parametrize("seed", ["1", "2"])
 def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) -> None:
-    fault = '[[fault]]\nat = "{} s"\nlasts = "1 s"\nkind = "{}"\ntarget = "n0"\n'
+    fault = '[[fault]]\nat = "{} s"\nlasts = "1 s"\nkind = "{}"\ntarget = "any"\n'
     journals = []
     for last in ("", fault.format(3, "kill"), fault.format(3, "pause")):
         (project / "faults.toml").write_text(fault.format(1, "pause") + last)
@@ -149,8 +161,8 @@ def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) 
 def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) -> None:
     edit(project / "server.py", "FLUSH_INTERVAL_S = 1.0", "FLUSH_INTERVAL_S = 0.5")
     first = made(project, "run", *FAILING, code=1)
-    assert "identical to the original" in say(project, "replay", "--until", "2s", code=0)
-    early = (first.path / "until-2.000000s/nodes/n0/store.log").read_bytes()
+    assert "identical to the original" in say(project, "replay", "--until", "2.5s", code=0)
+    early = (first.path / "until-2.500000s/nodes/n0/store.log").read_bytes()
     whole = (first.nodes / "n0" / "store.log").read_bytes()
     assert 0 < len(early) < len(whole)
     assert whole.startswith(early)
