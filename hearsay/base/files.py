@@ -27,12 +27,6 @@ def writing(path: Path, failure: type[HearsayError] = EnvironmentFailure) -> Ite
         raise failure(f"{path}: {error.strerror}") from error
 
 
-def user_cache() -> Path:
-    """Return Hearsay's folder in the user's cache; it may not exist yet."""
-    # ``Path.home`` would raise an error for a user without a home.
-    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "hearsay")  # noqa: PTH111
-
-
 def digest_of(path: Path) -> str:
     """Return the first 128 bits of a file's SHA-256, in hexadecimal; raise ``OSError``."""
     with path.open("rb") as file:

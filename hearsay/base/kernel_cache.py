@@ -17,7 +17,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.files import user_cache
+from hearsay.base.operating_system import user_cache
 
 _ROOT: Final = Path(__file__).resolve().parents[2]
 _PACKAGES: Final = ("checker", "histories")

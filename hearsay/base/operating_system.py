@@ -16,6 +16,12 @@ def cores() -> int:
     return os.cpu_count() or 1
 
 
+def user_cache() -> Path:
+    """Return Hearsay's folder in the user's cache; it may not exist yet."""
+    # ``Path.home`` would raise an error for a user without a home.
+    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "hearsay")  # noqa: PTH111
+
+
 def require_linux() -> None:
     """Raise ``EnvironmentFailure`` unless this is Linux; call it before starting real nodes."""
     if sys.platform != "linux":

@@ -8,18 +8,19 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-import signal
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from itertools import zip_longest
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import msgspec
 from msgspec import Struct, structs
 
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.files import digest_of, read_json, replace_file, writing
+from hearsay.base.loading import load, names_code
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive
 from hearsay.base.wall_clock import RunClock
@@ -31,7 +32,7 @@ from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
 from hearsay.machine.first_process import INSIDE, START_NS, tell
 from hearsay.machine.kernel import find_kernel
-from hearsay.machine.machine import Job, Surroundings, await_start, call_inside
+from hearsay.machine.machine import Inheritance, MachineJob, await_start, call_inside
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
@@ -39,9 +40,19 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.hosts.host import on
 from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.system import System
+from hearsay.workloads.base import Workload
+from hearsay.workloads.options import options_of
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``--exec``, in virtual time."""
+
+_DESCRIBER: Final = msgspec.json.Encoder(
+    enc_hook=lambda it: (
+        str(it) if isinstance(it, Path) else getattr(it, "__qualname__", type(it).__qualname__)
+    ),
+    order="sorted",
+)
 
 
 class MachineRecord(Struct, frozen=True, kw_only=True):
@@ -56,7 +67,7 @@ class MachineRecord(Struct, frozen=True, kw_only=True):
     kernel: str
     journal: str
     settings: MachineSettings
-    surroundings: Surroundings
+    inheritance: Inheritance
     stop_on_violation: bool
     interrupt_ns: int | None
     files: dict[str, str]
@@ -89,6 +100,11 @@ class _Asked(Struct, frozen=True, kw_only=True):
 
 def read_machine(run: RunDirectory) -> MachineRecord:
     """Read ``machine.json``; raise ``BadInput`` if it is missing or malformed."""
+    if not run.machine.exists():
+        raise BadInput(
+            f"{run.path} broke off, so it cannot be replayed; make it again with:"
+            f" {run.read_record().command}"
+        )
     return read_json(run.machine, MachineRecord)
 
 
@@ -107,13 +123,19 @@ def run_deterministic(
     """
     stop_on_violation = original.stop_on_violation if original else stop_on_violation
     job = _job(_asked(run, schedule, stop_on_violation=stop_on_violation), run, original)
-    done = call_inside(job, run.path, hear=partial(pass_on, watcher), tick=clock.set)
+    listeners: dict[str, Callable[[Any], None]] = {
+        "news": partial(pass_on, watcher),
+        "time": clock.set,
+    }
+    if original is None:  # A replay has the original's environment, and not this one.
+        listeners["attributes"] = partial(_require_same, _attributes(run.read_record().options))
+    done = call_inside(job, run.path, listeners)
     with writing(run.path):
         record = MachineRecord(
             kernel=digest_of(find_kernel()),
             journal=digest_of(run.journal),
             settings=job.settings,
-            surroundings=job.surroundings,
+            inheritance=job.inheritance,
             stop_on_violation=stop_on_violation,
             interrupt_ns=None if done.interrupt_ns == FOREVER else done.interrupt_ns,
             files=done.files,
@@ -125,18 +147,18 @@ def run_deterministic(
 
 def replay_until(
     run: RunDirectory, until_ns: int, command: str, target: RunDirectory
-) -> tuple[tuple[str, int] | None, dict[str, str]]:
+) -> tuple[tuple[str, int | None] | None, dict[str, str]]:
     """Replay ``run`` up to a time of its journal, and leave the files of then in ``target``.
 
-    Return the output and the exit code of the shell ``command``, if it ran then; and the digests of
-    the files that were read.
+    Return the output and the exit code of the shell ``command``, if it ran then (no code if it did
+    not end in time); and the digests of the files that were read.
     """
     original = read_machine(run)
     asked = _asked(run, run.read_schedule(), stop_on_violation=original.stop_on_violation)
     if command:
         asked = structs.replace(asked, until_ns=until_ns, command=command)
     job = structs.replace(_job(asked, run, original), until_ns=until_ns, lingers=bool(command))
-    done = call_inside(job, target.path)
+    done = call_inside(job, target.path, {})
     if done.interrupt_ns < job.interrupt_ns:
         raise KeyboardInterrupt
     return done.answer if isinstance(done.answer, tuple) else None, done.files
@@ -154,22 +176,54 @@ def _asked(run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool) ->
     )
 
 
-def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Job:
-    options, around = run.read_record().options, Surroundings.here()
-    if original is not None and Path(original.surroundings.folder).is_dir():
+def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> MachineJob:
+    options, around = run.read_record().options, Inheritance.here()
+    if original is not None and Path(original.inheritance.folder).is_dir():
         # A replay may be started anywhere, but it must use the packages that are installed now.
-        modules = tuple(dict.fromkeys((*around.modules, *original.surroundings.modules)))
-        around = structs.replace(original.surroundings, modules=modules)
+        modules = tuple(dict.fromkeys((*around.modules, *original.inheritance.modules)))
+        around = structs.replace(original.inheritance, modules=modules)
     settings = original.settings if original else machine_settings(options.machine, options.seed)
     # Nodes start in no time here, so faults would always meet their timers in the same phase.
     asked = structs.replace(asked, rest_s=derive(settings.seed, "rest").random())
-    return Job(
+    return MachineJob(
         function=f"{__name__}:{_inside.__name__}",
         argument=msgspec.json.encode(asked).decode(),
         settings=settings,
-        surroundings=around,
+        inheritance=around,
         interrupt_ns=(original and original.interrupt_ns) or FOREVER,
     )
+
+
+def _attributes(options: RunOptions) -> dict[str, str]:
+    """Describe the user's system and workload, but for what the options set on them."""
+    described = {}
+    for place, base, given in (
+        (options.system, System, options.settings),
+        (options.workload, Workload, options.workload_options),
+    ):
+        if not names_code(place):
+            continue
+        owner: object = load(place, base, "--deterministic")
+        carried = {it.attribute for it in options_of(owner, base) if it.name in given}
+        for name in set(dir(owner)) - carried:
+            is_computed = isinstance(getattr(type(owner), name, None), property | cached_property)
+            if not is_computed and not name.startswith("__"):
+                with suppress(AttributeError, TypeError, RecursionError):
+                    text = _DESCRIBER.encode(getattr(owner, name)).decode()
+                    described[f"{type(owner).__name__}.{name}"] = text
+    return described
+
+
+def _require_same(here: dict[str, str], inside: dict[str, str]) -> None:
+    """Raise ``BadInput`` if the machine is about to test another configuration."""
+    for name in sorted(here | inside):
+        if (ours := here.get(name, "unset")) != (theirs := inside.get(name, "unset")):
+            raise BadOption(
+                "--deterministic",
+                f"{name} is {ours:.80} here, but {theirs:.80} in the machine, which imports your"
+                " file anew, with few environment variables; pass the value with --set, or let a"
+                " variable at the top level of the file hold the finished object",
+            )
 
 
 # --------------------------------------------------------------------------------------
@@ -178,18 +232,23 @@ def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Jo
 
 def first_difference(
     original: RunDirectory, replay: RunDirectory, *, is_partial: bool = False
-) -> tuple[int, str, str] | None:
-    """Return the number of the first line in which two journals differ, and that line of each.
+) -> tuple[Path, int, str, str] | None:
+    """Return the first file and line in which two runs differ, and that line of each.
 
-    If the replay ``is_partial``, it may end earlier.
+    The journal is compared first, then the nodes' logs.  If the replay ``is_partial``, only its
+    journal counts, and may end earlier.
     """
-    ours, theirs = (
-        it.journal.read_text(encoding="utf-8").splitlines() if it.journal.exists() else []
-        for it in (original, replay)
-    )
-    pairs = zip_longest(ours[: len(theirs)] if is_partial else ours, theirs, fillvalue="(its end)")
-    differing = ((number, *pair) for number, pair in enumerate(pairs, 1) if pair[0] != pair[1])
-    return next(differing, None)
+    for file in (original.journal, *(() if is_partial else original.logs().values())):
+        name = file.relative_to(original.path)
+        ours, theirs = (
+            it.read_text(encoding="utf-8", errors="replace").splitlines() if it.exists() else []
+            for it in (file, replay.path / name)
+        )
+        ours = ours[: len(theirs)] if is_partial else ours
+        for number, pair in enumerate(zip_longest(ours, theirs, fillvalue="(its end)"), 1):
+            if pair[0] != pair[1]:
+                return name, number, *pair
+    return None
 
 
 def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:
@@ -211,10 +270,11 @@ class _Looked(Exception):
     """Ends a run after ``--exec``; its arguments are the command's output and exit code."""
 
 
-def _inside(argument: str) -> Incomplete | tuple[str, int] | None:
+def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
     asked = msgspec.json.decode(argument, type=_Asked)
     schedule = schedules.decode(asked.schedule.encode())
     system, options = prepare(asked.options, schedule)
+    tell("attributes", _attributes(options))
     run, clock = RunDirectory(INSIDE), RunClock()
     clock.began_at = START_NS
     run.nodes.mkdir()
@@ -254,12 +314,9 @@ async def _look(command: str, running: LiveSystem) -> NoReturn:
             env=os.environ | dict(_variables(running.nodes.all)),
             start_new_session=True,
         )
-    with suppress(TimeoutError):
+    with suppress(TimeoutError):  # The command ends with the machine.
         await asyncio.wait_for(shell.wait(), COMMAND_MAX_S)
-    if shell.returncode is None:
-        os.killpg(shell.pid, signal.SIGKILL)
-    code = await shell.wait()
-    raise _Looked(output.read_text(errors="replace"), code)
+    raise _Looked(output.read_text(errors="replace"), shell.returncode)
 
 
 def _variables(nodes: tuple[Node, ...]) -> Iterator[tuple[str, str]]:

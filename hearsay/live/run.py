@@ -134,7 +134,7 @@ async def run_live(
                 observer = Observer(running, run.observations, clock.now)
                 await stopping.enter_async_context(observer.watching_nodes())
                 await stopping.enter_async_context(running)
-                await asyncio.sleep(rest_s)
+                await pause(rest_s)
                 await _await_first_settling(options, run, running)
                 driver.extend_limits(Nanos(round(running.nodes.patience_s * 1e9)))
                 knows_roles = running.polling.knows_roles() or bool(run.traces())

@@ -22,7 +22,7 @@ import msgspec
 
 from hearsay.base import files
 from hearsay.base.errors import BadOption, EnvironmentFailure
-from hearsay.base.operating_system import cores
+from hearsay.base.operating_system import cores, user_cache
 from hearsay.histories.quantities import join_names
 from hearsay.system_under_test.processes.own import die_with_parent
 
@@ -79,7 +79,7 @@ def kernel_path() -> Path:
         )
     additions = b"".join(path.read_bytes() for path in sorted(ADDITIONS.glob("*.*")))
     name = f"linux-{hashlib.sha256(additions).hexdigest()[:12]}"
-    return files.user_cache() / name / "linux"
+    return user_cache() / name / "linux"
 
 
 def find_kernel() -> Path:

@@ -18,7 +18,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -67,7 +67,7 @@ _LOOKS_A_SECOND: Final = 20
 _WORKER: Final = f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as it; it.work()"
 
 
-class Surroundings(Struct, frozen=True, kw_only=True):
+class Inheritance(Struct, frozen=True, kw_only=True):
     """What a machine takes over from the process that starts it; ``modules`` is ``sys.path``."""
 
     folder: str
@@ -81,11 +81,11 @@ class Surroundings(Struct, frozen=True, kw_only=True):
         return cls(folder=str(Path.cwd()), environment=passed, modules=modules)
 
 
-class Job(Struct, frozen=True, kw_only=True):
+class MachineJob(Struct, frozen=True, kw_only=True):
     """A call to make in a machine.  Times count from ``START_NS``.
 
     Attributes:
-        function: Its name, as "module:name".  It gets ``argument``, and may ``tell("news", ...)``.
+        function: Its name, as "module:name".  It gets ``argument``, and may ``tell`` what happens.
         interrupt_ns: The function gets SIGINT then.
         until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
     """
@@ -93,7 +93,7 @@ class Job(Struct, frozen=True, kw_only=True):
     function: str
     argument: str
     settings: MachineSettings
-    surroundings: Surroundings
+    inheritance: Inheritance
     interrupt_ns: int = FOREVER
     until_ns: int = FOREVER
     lingers: bool = False
@@ -139,15 +139,11 @@ def _available_memory() -> int:
 
 
 def call_inside(
-    job: Job,
-    directory: Path,
-    *,
-    hear: Callable[[Any], None] = lambda _: None,
-    tick: Callable[[int], None] = lambda _: None,
+    job: MachineJob, directory: Path, listeners: Mapping[str, Callable[[Any], None]]
 ) -> Done:
     """Do ``job``, and put its files into ``directory``.  SIGINT and SIGTERM are passed on to it.
 
-    ``hear`` gets the function's news, and ``tick`` the virtual time.
+    ``listeners`` get what is told in the machine, by its kind; "time" is the virtual time.
 
     Raises:
         EnvironmentFailure: The machine has crashed or run out of memory, or a program spins.
@@ -165,8 +161,8 @@ def call_inside(
         kernel = stack.enter_context(_booted(job.settings, directory))
         for kind, content in _messages(kernel, news):
             last[kind] = content
-            if kind in ("news", "time"):
-                (hear if kind == "news" else tick)(content)
+            if kind in listeners:
+                listeners[kind](content)
         read = _digests(directory / _OPENED)
     _require_good_end(last, job, directory)
     return Done(
@@ -174,9 +170,9 @@ def call_inside(
     )
 
 
-def _encoded(job: Job) -> bytes:
+def _encoded(job: MachineJob) -> bytes:
     """Return the job as the first process reads it."""
-    settings, around = structs.asdict(job.settings), job.surroundings
+    settings, around = structs.asdict(job.settings), job.inheritance
     timing = settings.pop("seed") % 2**64
     del settings["memory_mb"]
     return msgspec.json.encode(
@@ -310,7 +306,7 @@ def _tidy_up(directory: Path) -> None:
             (directory / OUTPUT).unlink()
 
 
-def _require_good_end(last: dict[str, Any], job: Job, directory: Path) -> None:
+def _require_good_end(last: dict[str, Any], job: MachineJob, directory: Path) -> None:
     """Raise the job's error, if it had one; ``last`` has the last message of each kind."""
     log, at = directory / LOG, f"at {last.get('time', 0) / 1e9:.1f} s of virtual time"
     if "spinning" in last:
@@ -318,7 +314,8 @@ def _require_good_end(last: dict[str, Any], job: Job, directory: Path) -> None:
         whose = f" of {folder.name}" if folder.is_relative_to(INSIDE) else ""
         raise EnvironmentFailure(
             f"{at}, a program{whose} spins without any system call, so time cannot pass:"
-            f" {command:.200}; let its loop sleep or yield, or make a live run"
+            f" {command:.200}; let its loop sleep or yield"
+            + ("" if job.lingers else ", or make a live run")
         )
     if "lost" in last:
         raise EnvironmentFailure(f"cannot copy the run's files to {directory}: {last['lost']}")
@@ -347,7 +344,7 @@ def _require_good_end(last: dict[str, Any], job: Job, directory: Path) -> None:
 
 def work() -> None:
     """Be the worker: call the job's function, and tell its answer."""
-    job = msgspec.json.decode((DOOR / JOB).read_bytes(), type=Job)
+    job = msgspec.json.decode((DOOR / JOB).read_bytes(), type=MachineJob)
     try:
         tell("answer", resolve_name(job.function)(job.argument))
     except BaseException as error:  # noqa: BLE001  The caller raises it again.

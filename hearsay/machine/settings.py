@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated
+from typing import Annotated, get_args
 
 import msgspec
 from msgspec import Meta, Struct, structs
@@ -46,5 +46,7 @@ def machine_settings(given: Mapping[str, str], seed: int) -> MachineSettings:
         try:
             values[field.name] = msgspec.convert(text, field.type, strict=False)
         except msgspec.ValidationError as error:
-            raise BadOption("--machine", f"{name}={text}: {error}") from error
+            limits = "".join(f" from {it.ge:,} to {it.le:,}" for it in get_args(field.type)[1:])
+            said = f"{name}={text}: expected a whole number{limits}"
+            raise BadOption("--machine", said) from error
     return MachineSettings(**values)

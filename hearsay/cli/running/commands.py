@@ -229,7 +229,7 @@ def kernel(
         ),
     ] = None,
 ) -> None:
-    """Build the kernel for --deterministic, or show the one that is there.
+    """Build the kernel for --deterministic, unless it is there.
 
     It takes a few minutes and no root, and goes into your cache. See 'hearsay docs deterministic'.
     """

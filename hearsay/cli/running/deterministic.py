@@ -18,7 +18,13 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.quantities import format_count, seconds
 from hearsay.library.judged_run import judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.live.deterministic import changes_since, first_difference, read_machine, replay_until
+from hearsay.live.deterministic import (
+    COMMAND_MAX_S,
+    changes_since,
+    first_difference,
+    read_machine,
+    replay_until,
+)
 from hearsay.machine.kernel import build_kernel, version_of
 from hearsay.report.data import span_of
 from hearsay.report.wording import shorten
@@ -53,7 +59,7 @@ def make_kernel(source: Path | None) -> ExitCode:
 
 
 def replay_exactly(first: RunDirectory, store: Path) -> ExitCode:
-    """Make a deterministic run again, and compare the two journals."""
+    """Make a deterministic run again, and compare the two runs."""
     again = replay_live(first, store, read_machine(first))
     assert again.directory is not None
     console, machine = Terminal(), read_machine(again.directory)
@@ -79,8 +85,9 @@ def look_inside(first: RunDirectory, store: Path, until: str, command: str) -> E
     output, code = ran or ("", 0)
     if output:
         print_text(output.removesuffix("\n"))
-    if code or (command and ran is None):
-        how = describe(code) if ran else "did not run, since the replay ended earlier"
+    if command and (ran is None or code != 0):
+        how = f"did not end within {COMMAND_MAX_S:g} s" if code is None else describe(code)
+        how = how if ran else "gave no result: the replay ended before it did"
         console.print(f"The command {how}.", style="yellow")
         return ExitCode.ENVIRONMENT
     return ExitCode.VALID if is_same else ExitCode.INCONCLUSIVE
@@ -116,11 +123,11 @@ def _is_same(
     *,
     is_partial: bool = False,
 ) -> bool:
-    """Return whether two journals agree; if they do not, say where and why."""
+    """Return whether two runs agree; if they do not, say where and why."""
     if (difference := first_difference(first, again, is_partial=is_partial)) is None:
         return True
-    line, ours, theirs = difference
-    said = f"The replay differs from {first.path.name}, first in line {line:,} of the journal:"
+    file, line, ours, theirs = difference
+    said = f"The replay differs from {first.path.name}, first in line {line:,} of {file}:"
     console.print(said, style="bold yellow")
     console.print(f"  original  {shorten(ours)}\n  replay    {shorten(theirs)}")
     changes = list(changes_since(first, read))

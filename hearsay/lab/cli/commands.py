@@ -152,7 +152,9 @@ def replay(
 
     arguments, first = tuple(sys.argv[1:]), RunStore(store).find(run)
     record = first.read_record()
-    is_exact = record.options.deterministic and not simulated and then is None
+    is_exact = record.options.deterministic and not simulated
+    if is_exact and then is not None:
+        raise BadOption("--then", "a deterministic run has one future; vary --machine seed=N")
     if command is not None and (until is None or not is_exact):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
     if is_exact and until is not None:

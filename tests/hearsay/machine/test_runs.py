@@ -19,6 +19,7 @@ import pytest
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.journal import read_journal
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.search import start_of
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
@@ -133,6 +134,42 @@ def test_a_replay_that_differs_names_the_line_and_the_file(project: Path) -> Non
     assert changed == [str(project / "server.py")]
 
 
+def test_a_replay_is_not_called_identical_if_only_a_log_differs(project: Path) -> None:
+    at_start(project, "print('one', flush=True)")
+    made(project, "run", *STORE, "--faults", "none", "--time", "1", code=0)
+    edit(project / "server.py", "'one'", "'two'")
+    assert "of nodes/n0/server.log" in say(project, "replay", code=0)
+
+
+@pytest.mark.parametrize(
+    ("change", "given", "said"),
+    [
+        ("mine.table = (1,)", "mine", "Mine.table is [1] here, but [] in the machine"),
+        ("Mine.table = (1,)", "Mine", "Mine.table is [1] here"),
+        ("pass", "Mine(table=(1,))", "Mine.table is [1] here"),
+        ("mine.command = print", "mine", "Mine.command is"),
+        ("mine.size = 2", "mine", "Valid"),  # An option is passed on.
+    ],
+)
+def test_the_machine_never_tests_another_object_than_the_one_given(
+    project: Path, change: str, given: str, said: str
+) -> None:
+    (project / "script.py").write_text(
+        "import hearsay, system\n"
+        "class Mine(system.Store):\n"
+        "    size: int = 1\n"
+        "    table = ()\n"
+        "    def __init__(self, **given): vars(self).update(given)\n"
+        "mine = Mine()\n"
+        "if __name__ == '__main__':\n"
+        f"    {change}\n"
+        f"    print(hearsay.run({given}, faults='none', time=1, deterministic=True))\n"
+    )
+    script = (sys.executable, "script.py")
+    done = subprocess.run(script, cwd=project, capture_output=True, timeout=TIMEOUT_S, check=False)
+    assert said in (done.stdout + done.stderr).decode()
+
+
 def test_the_seed_of_the_machine_shifts_the_faults_against_the_nodes_timers(project: Path) -> None:
     times = []
     for seed in range(3):
@@ -153,8 +190,10 @@ def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) 
         typed = ("--schedule", "faults.toml", "--time", "5", "--seed", seed)
         hearsay("run", *STORE, *typed, cwd=project)
         journals.append(read_journal(latest(project).journal).events[1:])
-    second = [place for place, it in enumerate(journals[1]) if isinstance(it, FaultBegan)][1]
-    assert journals[0][: second - 1] == journals[1][: second - 1] == journals[2][: second - 1]
+    due = start_of(journals[0]) + 3 * 10**9
+    before = [[it for it in events if getattr(it, "time", 0) < due] for events in journals]
+    assert before[0] == before[1] == before[2]
+    assert any(isinstance(it, FaultBegan) for it in before[0])
     assert journals[0] != journals[1] != journals[2]
 
 
@@ -176,6 +215,8 @@ def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) ->
     said = say(project, "replay", "--until", "failure", "--exec", asking, code=0)
     assert all(it in said for it in ("identical", 'answer {"value"', "store.log"))
     assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
+    assert "within 60 s" in say(project, "replay", "--until", "2", "--exec", "sleep 99", code=4)
+    assert "one future" in say(project, "replay", "--until", "2", "--then", "1..2", code=2)
     assert "the run ended at" in say(project, "replay", "--until", "1h", code=2)
     assert latest(project) == first
 
@@ -260,3 +301,4 @@ def test_a_node_that_cannot_start_is_reported_as_in_a_live_run(project: Path) ->
     said = say(project, "run", *FAILING, code=4)
     assert "no licence" in said
     assert "/run/hearsay" not in said
+    assert "make it again with: hearsay run" in say(project, "replay", code=2)

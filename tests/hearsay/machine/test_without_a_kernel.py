@@ -5,7 +5,6 @@ from __future__ import annotations
 import platform
 import shutil
 import tarfile
-from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
 
@@ -19,9 +18,9 @@ from hearsay.machine.settings import MachineSettings, machine_settings
 from tests.commands import hearsay_here
 
 SYSTEM = """
-from hearsay import System
+from hearsay import Controlled
 
-class Elsewhere(System):
+class Elsewhere(Controlled):
     def address(self, node): return "127.0.0.1:1"
     def connect(self, node): raise NotImplementedError
 
@@ -52,8 +51,12 @@ def refusal(*arguments: str | Path) -> tuple[int, str]:
     [
         ("run --deterministic", 4, "hearsay kernel"),
         ("run --machine seed=1", 2, "add --deterministic"),
-        ("run --deterministic --machine sede=1", 2, "'seed'"),
-        ("run --deterministic --machine call-ns=0", 2, "call-ns=0: Expected `int` >= 500"),
+        ("run --deterministic --machine sede=1", 2, "did you mean seed?"),
+        (
+            "run --deterministic --machine call-ns=0",
+            2,
+            "call-ns=0: expected a whole number from 500",
+        ),
         ("run --deterministic --machine seed=one", 2, "seed=one"),
         ("run --deterministic --system elsewhere.py --faults none", 2, "run outside Hearsay"),
         ("kernel --source nothing.tar", 2, "nothing.tar: no such file"),
@@ -86,7 +89,7 @@ def test_missing_tools_are_named_with_their_packages(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(
-    ("is_archive", "said"), [(True, "finds no place.*7.2 and 7.3"), (False, "cannot unpack")]
+    ("is_archive", "said"), [(True, "finds no place.*7.2"), (False, "cannot unpack")]
 )
 def test_another_source_stops_the_build_and_leaves_nothing(
     monkeypatch: pytest.MonkeyPatch, *, is_archive: bool, said: str
@@ -104,7 +107,7 @@ def test_another_source_stops_the_build_and_leaves_nothing(
 
 
 @pytest.mark.parametrize(
-    ("versions", "best"), [("6.12 7.2 7.3", "7.2"), ("7.3 7.4", "7.3"), ("7.9 7.10", "7.10")]
+    ("versions", "best"), [("6.12 7.2 7.3", "7.2"), ("7.2 7.4", "7.2"), ("7.9 7.10", "7.10")]
 )
 def test_a_known_version_is_preferred_to_the_newest(versions: str, best: str) -> None:
     packages = [f"linux-source-{version}" for version in versions.split()]
@@ -116,10 +119,7 @@ def test_the_seed_of_a_machine_is_that_of_its_run_unless_it_is_set() -> None:
     assert machine_settings({"seed": "-1"}, 7).seed == -1
 
 
-@dataclass
-class Configured(hearsay.System):
-    table: tuple[int, ...] = ()
-
+class Plain(hearsay.System):
     def command(self, node: hearsay.Node) -> list[str]:
         return ["true", node.name]
 
@@ -128,9 +128,9 @@ class Configured(hearsay.System):
 
 
 def test_an_object_that_the_machine_cannot_import_is_refused() -> None:
-    class Local(Configured): ...
+    class Local(Plain): ...
 
-    for system in (Local, Local(), Configured(table=(1, 2))):
+    for system in (Local, Local()):
         with pytest.raises(BadInput, match="top level of a file"):
             hearsay.run(system, deterministic=True)
 

@@ -39,6 +39,8 @@ EVERY = RunOptions(
     reads="lease",
     workload_options={"reads-percent": 40, "clients": "roaming"},
     bug="stale-read",
+    deterministic=True,
+    machine={"sync-us": "5"},
     seed=8,
 )
 """Run options in which every field differs from its default."""
