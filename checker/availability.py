@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.checker.raft.life import Steps, cluster_life, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
-from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.fault_effects import Effect, connected, effects_of
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
@@ -127,11 +127,12 @@ def check_availability(
 
 
 @dataclass(frozen=True, slots=True)
-class _Span:
+class Period:
     """A period [since, until) in which the set of active faults stays the same.
 
     ``away`` holds the nodes that are unavailable; ``calm`` is true if the other nodes are expected
-    to keep serving; ``transfers`` is true if a fault may replace the leader.
+    to keep serving; ``transfers`` is true if a fault may replace the leader.  ``majority`` has
+    healthy nodes that all hear each other, if a majority does and nothing else is disturbed.
     """
 
     since: int
@@ -139,6 +140,7 @@ class _Span:
     away: frozenset[str]
     calm: bool
     transfers: bool
+    majority: frozenset[str] = frozenset()
 
 
 class _Peace:
@@ -147,12 +149,12 @@ class _Peace:
     def __init__(self, events: tuple[Event, ...], nodes: tuple[str, ...]) -> None:
         self.nodes = nodes
         self.end = max((event.time for event in events if hasattr(event, "time")), default=0)
-        self.spans = list(_spans(events, frozenset(nodes)))
+        self.spans = list(spans_of(events, frozenset(nodes)))
         self._starts = [span.since for span in self.spans]
         self.isolations = tuple(_isolations(events))
         self.transfers = any(span.transfers for span in self.spans)
 
-    def over(self, since: float, until: float) -> list[_Span] | None:
+    def over(self, since: float, until: float) -> list[Period] | None:
         """Return the periods that overlap [since, until]; each has a constant set of faults.
 
         Return ``None`` if the interval cannot be judged: it extends beyond the run, or a fault such
@@ -178,12 +180,13 @@ class _Peace:
         return rest if 2 * len(rest) > len(self.nodes) else frozenset()
 
 
-def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
+def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]:
+    """Yield the periods of the run with this journal, in order."""
     held: dict[int, FaultBegan] = {}
     dead: set[str] = set()
     since, scarred = 0, False
 
-    def span(until: float) -> _Span:
+    def span(until: float) -> Period:
         kinds = {fault.kind for fault in held.values()}
         handing = {kind for kind in kinds if effects_of(kind) & Effect.HANDS_OVER}
         taken = (fault.nodes for fault in held.values() if _leaves_the_rest(fault.kind))
@@ -193,15 +196,19 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
         # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
         calm = not scarred and led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
-        return _Span(since, until, away, calm, bool(handing))
+        rest = connected(held.values(), nodes - away)
+        is_clear = not scarred and all(map(_is_all_or_nothing, held.values()))
+        majority = rest if is_clear and 2 * len(rest) > len(nodes) else frozenset()
+        return Period(since, until, away, calm, bool(handing), majority)
 
     for event in events:
         match event:
             case FaultBegan(time=time, fault=number, kind=kind):
-                doing = max(since, time - DOING_MAX) if effects_of(kind) & LEAVES_SCARS else time
+                is_slow = effects_of(kind, unknown=LEAVES_SCARS) & LEAVES_SCARS
+                doing = max(since, time - DOING_MAX) if is_slow else time
                 yield span(doing)
                 if doing < time:
-                    yield _Span(doing, time, frozenset(), calm=False, transfers=False)
+                    yield Period(doing, time, frozenset(), calm=False, transfers=False)
                 held[number], since = event, time
                 # A clock that is set back delays the node's timers, even after the fault.
                 scarred |= bool(effects_of(kind) & (LEAVES_SCARS | Effect.TURNS_CLOCK_BACK))
@@ -211,7 +218,7 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
                 since = time
             case Note(time=time, stalled_ns=stalled) if stalled:  # No link carried anything.
                 yield span(began := max(since, time - stalled))
-                yield _Span(began, time, frozenset(), calm=False, transfers=False)
+                yield Period(began, time, frozenset(), calm=False, transfers=False)
                 since = time
             case NodeDied(time=time, node=node):
                 yield span(time)
@@ -226,6 +233,12 @@ def _leaves_the_rest(kind: str) -> bool:
     """Return whether a fault makes the nodes that it hits unavailable, and disturbs no others."""
     effects = effects_of(kind)
     return kind == ISOLATE or (bool(effects & STOPS) and Effect.FORGETS not in effects)
+
+
+def _is_all_or_nothing(fault: FaultBegan) -> bool:
+    """Return whether the journal tells just which nodes and links ``fault`` puts out of action."""
+    cuts_plainly = bool(fault.cuts) and effects_of(fault.kind) == Effect.CUTS_LINKS
+    return cuts_plainly or _leaves_the_rest(fault.kind)
 
 
 def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:

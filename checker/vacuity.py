@@ -82,7 +82,7 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     if not proven:
         why = [*vain, *doubtful]
         more = [f"and {len(why) - REASONS_MAX:,} more"] if len(why) > REASONS_MAX else []
-        reasons = "; ".join([*why[:REASONS_MAX], *more]) or "no fault was planned"
+        reasons = "; ".join([*why[:REASONS_MAX], *more]) or "none came due"
         detail = f"no fault is known to have taken effect: {reasons}"
         return Inconclusive(Cause.NOTHING_TO_CHECK, detail)
     left_out = (("faults without effect", len(vain)), ("faults of unknown effect", len(doubtful)))
@@ -90,7 +90,7 @@ def check_faults(events: Iterable[Event]) -> Verdict:
 
 
 def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:
-    """Return what became of each planned fault, in the order of the schedule."""
+    """Return what became of each fault that came due, in the order of the schedule."""
     planned: tuple[str, ...] = ()
     began: dict[int, FaultBegan] = {}
     missed: dict[int, str] = {}
@@ -110,9 +110,10 @@ def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:
     found = []
     for fault, what in enumerate(planned):
         name = f"fault {fault} ({what})"
-        if fault not in began:
-            why = missed.get(fault, "never began")
-            found.append(PlannedFault(effect=False, story=f"{name} {why}"))
+        if fault in missed and fault not in began:
+            found.append(PlannedFault(effect=False, story=f"{name} {missed[fault]}"))
+        elif fault not in began:
+            continue
         elif fault in ended and ended[fault].effect is False:
             story = f"{name} had no effect: {ended[fault].evidence or began[fault].detail}"
             found.append(PlannedFault(effect=False, story=story))

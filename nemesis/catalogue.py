@@ -14,6 +14,7 @@ from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.clock import SkewClock
 from hearsay.nemesis.faults.disk import DamageFault, needs_files
+from hearsay.nemesis.faults.network import Imposed
 from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import (
@@ -27,6 +28,7 @@ from hearsay.nemesis.kinds import (
     is_usual,
     why_unknown,
 )
+from hearsay.nemesis.links.conditions import ByteCondition
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import WORDS, AnyNode, Follower, Leader, Minority, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
@@ -167,6 +169,8 @@ class Catalogue:
 def _why_not_simulated(fault: Fault) -> str | None:
     if needs_files(fault):
         return "simulated nodes have no files"
+    if isinstance(fault, Imposed) and isinstance(fault.condition, ByteCondition):
+        return "simulated messages have no bytes"
     why = fault.why_unknown(at_calls=False) if isinstance(fault, CrashAt) else None
     return why and f"the simulator {why}"
 

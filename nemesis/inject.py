@@ -71,7 +71,9 @@ async def inject(
     # Asking for the leader takes time, which a fault at an event does not have.
     leader = await parts.nodes.leader() if there is None or _needs_leader(fault) else None
     sources, damaged = await _sources(fault, parts), parts.disks.damaged_nodes()
-    scene = Scene(parts.names, leader, rng, sources, parts.roles, there, damaged)
+    scene = Scene(
+        parts.names, leader, rng, sources, parts.roles, there, damaged, parts.names_leaders
+    )
     outage = Outage.of(((other.fault, other.nodes) for other in held), parts.nodes.starting())
     links: frozenset[Link] = frozenset()
     match fault:

@@ -41,6 +41,7 @@ from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
     CloseSlowly,
+    CutConnections,
     FlappingPrimary,
     HalfOpenConnections,
     Halves,
@@ -57,6 +58,7 @@ from hearsay.nemesis.faults.network import (
     Shun,
     Sieve,
     SlowLinks,
+    SplitMessages,
     Throttle,
 )
 from hearsay.nemesis.faults.operator import Custom, RemoveNode, ReplaceNode, TransferLeadership
@@ -361,6 +363,13 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "connections:slow-close": FaultKind(
         "nodes die, and their peers learn late that connections ended", always(*_LATE_ENDS)
+    ),
+    "connections:split": FaultKind(
+        "messages arrive in small pieces", always(SplitMessages(All()), SplitMessages(AnyNode()))
+    ),
+    "connections:cut": FaultKind(
+        "connections end in the middle of a message",
+        always(CutConnections(All()), CutConnections(Leader(), 0.3)),
     ),
     "calls": FaultKind("single remote procedure calls go wrong", always(*_CALLS)),
     **{

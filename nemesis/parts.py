@@ -179,7 +179,11 @@ class OwnFaults(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parts:
-    """A running system, as faults see it.  ``roles`` has the names of the nodes of each role."""
+    """A running system, as faults see it.
+
+    ``roles`` has the names of the nodes of each role.  Unless it ``names_leaders``, any node will
+    do for a fault that aims at the leader or at a follower.
+    """
 
     names: tuple[NodeId, ...]
     nodes: NodeControl
@@ -189,6 +193,7 @@ class Parts:
     members: MemberControl
     own: OwnFaults | None = None
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
+    names_leaders: bool = True
 
     @classmethod
     def of(cls, whole: Any) -> Parts:

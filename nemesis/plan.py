@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import chain
 from typing import Final, get_args
 
 from msgspec.structs import replace
@@ -13,9 +15,10 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import Fault, HealAll
-from hearsay.nemesis.faults.network import Shun
+from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.faults.network import Partition, Shun
 from hearsay.nemesis.faults.operator import Custom, RemoveNode, TransferLeadership
-from hearsay.nemesis.kinds import Form, steps_of
+from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
 from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
@@ -64,6 +67,7 @@ def plan(
     until_ns: Nanos,
     *,
     pace: Pace | None = None,
+    is_paced: bool = False,
     leader_first: bool = True,
     at_once: int = 1,
     at_events: bool = False,
@@ -80,6 +84,7 @@ def plan(
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
         pace: The timing of the faults; the default gives six faults in 30 s.
+        is_paced: True if the system's progress decides instead; see ``Timed``.
         leader_first: True if each kind begins with the form aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
@@ -104,7 +109,10 @@ def plan(
     for _ in range(at_once if forms else 0):
         decks = [_dealt(rng, known, leader_first=leader_first) for known in forms]
         windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
-        if at_events:
+        if is_paced and windows[0][0] == pace.first_ns:  # Else the run is too short to wait in.
+            follow = partial(followed_up, rng, catalogue=catalogue) if at_events else None
+            steps += _paced(rng, dealt, until_ns - pace.tail_ns, follow)
+        elif at_events:
             steps += _pairs(rng, windows, dealt, catalogue, until_ns - pace.tail_ns)
         else:
             steps += _layer(windows, dealt, until_ns, pace)
@@ -218,6 +226,52 @@ def _dealt(rng: random.Random, forms: Sequence[Form], *, leader_first: bool) -> 
 
 
 # --------------------------------------------------------------------------------------
+# Draw a paced plan.  Its faults are dense, since the system's progress spreads them out.
+
+_BRIEF_SHARE: Final = 0.2
+"""This share of faults ends too soon for a reaction, and the next one hits the recovery."""
+
+# The least and the most milliseconds that are planned ...
+_FIRST_MS: Final = (1_000, 2_000)  # before the first fault;
+_BRIEF_MS: Final = (50, 600)  # for a brief fault, and after it;
+_GAP_MS: Final = (300, 1_000)  # after any other;
+_SILENCING_MS: Final = (600, 2_500)  # for a fault that stops nodes or cuts them off;
+_CLOCK_MS: Final = (3_000, 7_000)  # for a wrong clock, which shows only when timers expire;
+_OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;
+_EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the event.
+
+
+def _paced(
+    rng: random.Random,
+    forms: Iterator[Form],
+    last_ns: int,
+    follow: Callable[[Sequence[Timed], Form, int], tuple[Sequence[Timed], Sequence[Timed]]] | None,
+) -> list[Timed]:
+    """Schedule ``forms`` one after another until ``last_ns``; ``follow`` adds their follow-ups."""
+
+    def drawn(limits_ms: tuple[int, int]) -> int:
+        return rng.randint(*limits_ms) * MS
+
+    steps: list[Timed] = []
+    at_ns, waits = drawn(_FIRST_MS), True
+    while at_ns < last_ns:
+        form = next(forms)
+        silences = isinstance(form, Partition) or getattr(form, "silences", False)
+        is_brief = bool(steps) and silences and rng.random() < _BRIEF_SHARE
+        usual = _SILENCING_MS if silences else _OTHER_MS
+        limits = _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(form, ClockFault) else usual
+        first, *rest = steps_of(form, at_ns, min(drawn(limits), last_ns - at_ns))
+        holds = not is_brief and not isinstance(form, FaultSeries)
+        coming = [replace(first, waits=waits, holds=holds), *rest]
+        if follow is not None:
+            coming = [*chain(*follow(coming, next(forms), drawn(_EVENT_MS)))]
+        steps += (step for step in coming if step.end_ns <= last_ns)
+        at_ns = max(step.end_ns for step in coming) + drawn(_BRIEF_MS if is_brief else _GAP_MS)
+        waits = not is_brief
+    return steps
+
+
+# --------------------------------------------------------------------------------------
 # Draw a fault that strikes at an event, while the system recovers from the fault before it.
 #
 # A system that is left alone elects no leader, restarts no node and hardly logs.  So a fault at a
@@ -246,7 +300,8 @@ def followed_up(
     *earlier, last = first
     trigger = _trigger(rng, last.fault, catalogue)
     if isinstance(trigger, Leads) and _restarts(last.fault):
-        last = replace(last, duration_ns=Nanos(0))  # Or the election is over before it is.
+        # Or the election is over before it is.
+        last = replace(last, duration_ns=Nanos(0), holds=False)
     held_ns = Nanos(window_ns // 4 // MS * MS)
     after_ns = min(trigger.after_ns, held_ns)
     steps = steps_of(second, after_ns, held_ns)

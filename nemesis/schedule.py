@@ -28,12 +28,17 @@ class Timed(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A fault that begins ``at_ns`` after the run's start and is undone after ``duration_ns``.
 
     With a trigger (``when``), the fault waits for its event from ``at_ns`` on, and begins then.
+
+    A paced plan gives only the earliest times.  There a fault that ``waits`` begins when the system
+    serves again, one that ``holds`` ends when the system has reacted, and all later ones move, too.
     """
 
     at_ns: Nanos
     duration_ns: Nanos
     fault: Fault
     when: Trigger | None = None
+    waits: bool = False
+    holds: bool = False
 
     @property
     def end_ns(self) -> int:
@@ -111,6 +116,10 @@ class Schedule(Struct, frozen=True, kw_only=True):
                 f"step {number}: at_ns: {step.at_ns} is before {ended_ns}, when the last fault"
                 " ends; heal-all must come after that"
             )
+
+    @property
+    def is_paced(self) -> bool:
+        return any(step.waits or step.holds for step in self.steps)
 
     def describe(self) -> str:
         """Return one line per step: when, for how long, what."""

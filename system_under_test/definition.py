@@ -150,6 +150,8 @@ def _check_attributes(system: System) -> None:
         if not tolerates(old) and tolerates(f"{old}?") and system.campaign.allows(new):
             raise ValueError(f"{name}.campaign.tolerates: {old!r} is now written {new}")
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
+    if system.stall_max_s is not None:
+        require_positive(f"{name}.stall_max_s", system.stall_max_s)
     if not require_tuple(f"{name}.ports", ports):
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
     if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):

@@ -159,6 +159,8 @@ class System(abc.ABC):
             ``node.roles``, and faults can target a role.
         start_timeout_s: The seconds that a node may take to listen, and half of those that it may
             then take to get ready for the run.
+        stall_max_s: The seconds for which no call may succeed while a majority of the nodes is
+            healthy and connected.  A longer stall is a violation; by default it is only reported.
         files: Which files hold a node's data, and what they survive.
         logs: Which lines of a node's log matter.
         clients: How your clients behave.
@@ -173,6 +175,7 @@ class System(abc.ABC):
     workloads: Sequence[str | Workload] = ()
     roles: Mapping[str, int] = MappingProxyType({})
     start_timeout_s: float = 30.0
+    stall_max_s: float | None = None
     files: Files = Files()
     logs: Logs = Logs()
     clients: Clients = Clients()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
+from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 from statistics import median_high
@@ -35,6 +36,7 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.simulator import has_simulator
 from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, known_of, tasks_of, typed_runs
+from hearsay.campaign.starts import Starts
 from hearsay.campaign.summary import Ending, is_finished
 from hearsay.campaign.task import Task, required_of
 from hearsay.library.shrink import default_jobs
@@ -46,14 +48,17 @@ KEPT_BACK: Final = 1 / 3
 """At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
 LIVE_SHRINK_S: Final = 60.0
 """A short campaign reserves more than that share, up to this many seconds, for live trials."""
-TRIAL_MIN_S: Final = 8.0
-"""Shrinking does not begin in less time than this; its trials are shorter than the failed run."""
+TRIALS_MIN: Final = 10
+"""A live run is shrunk only if there is time for this many trials; else the search goes on."""
+OVERRUN: Final = 1.05
+"""At this multiple of the time limit, whatever still runs is given up."""
 CONCLUDING_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
 KNOWN_KEPT: Final = 3
 """Only this many runs with the same known failures stay in the store; there may be hundreds."""
-TRIES_MAX: Final = 3
-"""A campaign gives up if its first results are this many random runs that could not be made."""
+
+
+class _OutOfTime(Exception): ...
 
 
 class CannotRun(Exception):
@@ -154,6 +159,10 @@ class Conductor:
         self._ending = Ending.COMPLETE
         self._failed = sum(ran.has_failed for ran in self.findings.ran.values())
         self._urgent_signatures: set[str] = set()
+        self._required = required_of(self.tasks)
+        self._starts = Starts(self.tasks, self.findings)
+        self._begun = set(self.findings.ran)
+        self._waiting = self._runs()
         self._slowest = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
         for ran in self.findings.ran.values():
@@ -176,19 +185,43 @@ class Conductor:
         """Run the canary, make the runs and examine the failures, as far as time allows.
 
         Raises:
-            CannotRun: The first random runs all failed to run.
+            CannotRun: No random run could be made, not even with the system's defaults.
             EnvironmentFailure: Records cannot be written, or no workers are left.
         """
         try:
             self._do("self-test", self._canary())
-            waiting = undone(self.tasks, self.findings)
-            runs = self._runs(waiting)
-            self._do("running", _Asking(lambda: next(runs, None) or self._urgent()), len(waiting))
-            while items := self._to_look_into(group_findings(self.findings)):
+            self._search()
+            while items := self._to_look_into(self.groups()):
                 self._do("examining failures", self._in_time(items), len(items))
+                self._search()  # Time may be left.
         except KeyboardInterrupt:
             return Ending.INTERRUPTED
+        except _OutOfTime:
+            is_whole = all(task.is_extra for task in undone(self.tasks, self.findings))
+            return self._ending if is_whole else Ending.BUDGET_SPENT
         return self._ending
+
+    def check_time(self) -> None:
+        """End ``conduct`` if the time is over and no run is required; call this while it waits."""
+        limit = self.spec.budget.seconds or math.inf
+        if self.seconds > OVERRUN * limit and not self._owed():
+            raise _OutOfTime
+
+    def _owed(self) -> bool:
+        waiting = (self.tasks[it] for it in self._required - self.findings.ran.keys())
+        return any(map(self._starts.allows, waiting))
+
+    def _search(self) -> None:
+        self._waiting = self._runs()
+        total = sum(not task.is_probe for task in undone(self.tasks, self.findings))
+        self._do("running", _Asking(self._next), total)
+
+    def _next(self) -> Item | None:
+        probes = (task for task in self._starts.probes_due() if task.number not in self._begun)
+        if (task := next(chain(probes, self._waiting), None)) is None:
+            return self._urgent()
+        self._begun.add(task.number)
+        return Run(task=task)
 
     def groups(self) -> list[Group]:
         return group_findings(self.findings)
@@ -206,12 +239,15 @@ class Conductor:
                 self._time(record)
                 self._failed += isinstance(record, Ran) and record.has_failed
                 self._watcher.saw(record)
-                if (
-                    isinstance(record, Ran)
-                    and len(self.findings.ran) == TRIES_MAX
-                    and self.is_stuck
-                ):
-                    raise CannotRun(record)
+                if isinstance(record, Ran):
+                    self._learn(record)
+
+    def _learn(self, ran: Ran) -> None:
+        self._starts.note(task := self.tasks[ran.task], ran)
+        if task.is_probe and self.is_stuck:
+            raise CannotRun(ran)
+        if task.is_probe:
+            self._waiting = self._runs()  # Those that had to wait for it come first.
 
     def _is_repetition(self, new: Ran) -> bool:
         """Return whether ``new`` shows only known failures, of which enough runs are kept."""
@@ -232,20 +268,20 @@ class Conductor:
             return []
         return [Watch(bug=self.spec.canary)]
 
-    def _runs(self, waiting: Iterable[Task]) -> Iterator[Item]:
-        """Yield a work item for each waiting run that is required or still fits into the time.
+    def _runs(self) -> Iterator[Task]:
+        """Yield each waiting run that is required or still fits into the time.
 
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
         are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
-        required = required_of(self.tasks)
-        for task in waiting:
+        waiting = (task for task in self.tasks if task.number not in self._begun)
+        for task in filter(self._starts.allows, waiting):
             if self._failed >= (self.spec.budget.failures or math.inf):
                 self._ending = Ending.ENOUGH_FAILURES
                 return
-            is_required = task.number in required
+            is_required = task.number in self._required
             if is_required or self._fits(self._expected(Run(task=task)) + self._kept_back()):
-                yield Run(task=task)
+                yield task
             elif not task.is_extra:
                 self._ending = Ending.BUDGET_SPENT
 
@@ -261,7 +297,7 @@ class Conductor:
 
     def _to_look_into(self, groups: list[Group]) -> list[Item]:
         tasks = {task.number: task for task in self.tasks}
-        chosen = to_shrink(groups, self.spec.budget.groups)
+        chosen = self._shrinkable(groups)
         jobs = max(1, min(self._workers.count, default_jobs()) // max(1, len(chosen)))
         items: list[Item] = [
             Shrink(task=tasks[ran.task], signature=ran.found[0], run=ran.run, jobs=jobs)
@@ -290,29 +326,43 @@ class Conductor:
 
     def _kept_back(self) -> float:
         """Return the seconds to reserve for shrinking and repeating the failures found so far."""
-        if self.spec.budget.seconds is None:
+        if (limit := self.spec.budget.seconds) is None:
             return 0.0
-        groups = [group for group in group_findings(self._failures()) if group.proven]
-        tasks = [self.tasks[group.first.task] for group in groups[: self.spec.budget.groups]]
+        share = max(limit * KEPT_BACK, LIVE_SHRINK_S)
+        chosen = self._shrinkable(group_findings(self._failures()), share)
+        tasks = [self.tasks[ran.task] for ran in chosen]
         needed = sum(
             # Live trials keep all workers busy.
             self.spec.budget.shrink_seconds * (1 if has_simulator(task) else self._workers.count)
             + self.spec.budget.reruns * task.expected_seconds
             for task in tasks
         )
-        least = 0.0 if all(map(has_simulator, tasks)) else LIVE_SHRINK_S
-        return min(max(self.spec.budget.seconds * KEPT_BACK, least), needed / self._workers.count)
+        share = limit * KEPT_BACK if all(map(has_simulator, tasks)) else share
+        return min(share, needed / self._workers.count)
+
+    def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[Ran]:
+        """Return the failed runs to shrink, as far as their live trials fit into ``seconds``."""
+        chosen, budget = [], self.spec.budget
+        seconds = min(seconds, (budget.seconds or math.inf) - self.seconds)
+        for ran in to_shrink(groups, budget.groups):
+            trials_s = TRIALS_MIN * ran.seconds / min(self._workers.count, default_jobs())
+            needed = (
+                0 if has_simulator(self.tasks[ran.task]) else min(trials_s, budget.shrink_seconds)
+            )
+            if needed <= seconds:
+                chosen.append(ran)
+                seconds -= needed
+        return chosen
 
     def _failures(self) -> Findings:
         """Return the first hundred invalid runs: enough to estimate the number of causes."""
         failing = {n: ran for n, ran in self.findings.ran.items() if ran.verdict == "invalid"}
-        return Findings(ran=dict(list(failing.items())[:100]))
+        return Findings(ran=dict(list(failing.items())[:100]), shrunk=self.findings.shrunk)
 
     def _expected(self, item: Item) -> float:
         match item:
-            case Shrink(task=task):
-                least = 5.0 if has_simulator(task) else TRIAL_MIN_S
-                return min(self.spec.budget.shrink_seconds, least)
+            case Shrink():
+                return min(self.spec.budget.shrink_seconds, 5.0)
             case Run(task=task) | RunAgain(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads or [0.0])
             case Run(task=task) | RunAgain(task=task):

@@ -30,6 +30,7 @@ from hearsay.campaign.known import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
+from hearsay.checker.outages import Impact
 from hearsay.driver.system_file import load_system
 from hearsay.report.wording import shorten
 from hearsay.runs.resolve import settings_in
@@ -148,6 +149,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
+        impact: What the faults of a live run did.
         is_bad_input: True if it could not be run for a mistake in the user's code or options.
         at: The age of the campaign in seconds when this result came.
         checked: The checkers that came to a verdict on the system.
@@ -166,6 +168,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     seconds: float
     cause: str = ""
     effective: tuple[str, ...] = ()
+    impact: Impact | None = None
     is_bad_input: bool = False
     at: float = 0.0
     checked: tuple[str, ...] = ()

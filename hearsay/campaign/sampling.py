@@ -8,6 +8,7 @@ That is the greedy way to a covering array (Cohen et al. 1997, "The AETG system"
 
 from __future__ import annotations
 
+import math
 import random
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -52,6 +53,7 @@ class Choices(Struct, frozen=True, kw_only=True):
 
     Attributes:
         matrix: The index of the ``[[matrix]]`` that asks for these runs.
+        budget_s: The campaign's time limit; no run takes more than half of it.
         fixed: The options that the user has set, as they were typed.
         values: The values of each thing that varies, the most promising first.
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
@@ -62,6 +64,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     """
 
     matrix: int = 0
+    budget_s: float | None = None
     fixed: dict[str, Any]
     values: dict[str, tuple[str, ...]]
     kinds: dict[str, tuple[str, ...]]
@@ -122,6 +125,25 @@ def sample(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
     order = _Order(choices, rng)
     while True:
         yield order.next_run()
+
+
+def needed_to_start(sampled: Mapping[str, str]) -> list[Value]:
+    """Return those of a run's values with which a system may fail to start."""
+    names = (name for name in sampled if name.startswith((SETTING, MACHINE, NODES, WORKLOAD)))
+    return [(name, sampled[name]) for name in names if sampled[name] != DEFAULT]
+
+
+def probes_of(choices: Choices) -> Iterator[dict[str, str]]:
+    """Yield the values of a short run without any of those, and then of one with each alone."""
+    calm = {TIME: "2"} | ({FAULTS: NO_FAULTS} if FAULTS in choices.values else {})
+    yield calm
+    for name, texts in choices.values.items():
+        for text in (text for text in texts if needed_to_start({name: text})):
+            workloads = choices.values.get(WORKLOAD, ())
+            suiting = [
+                it for it in workloads if ((name, text), (WORKLOAD, it)) not in choices.conflicts
+            ]
+            yield ({WORKLOAD: suiting[0]} if suiting else {}) | calm | {name: text}
 
 
 def typed_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
@@ -186,7 +208,8 @@ class _Order:
             chosen.append((name, sampled[name]))
         self._alone.update(chosen)
         self._together.update(permutations(chosen, 2))
-        sampled[TIME] = str(_TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1))
+        time_s = _TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1)
+        sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
         if theme is _CALM and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = "2"
         return sampled

@@ -7,7 +7,7 @@ import math
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import product
+from itertools import chain, product
 from pathlib import Path
 from typing import Any, Final, Literal, get_origin
 
@@ -19,7 +19,7 @@ from hearsay.base.seeds import derive
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure, read_known
-from hearsay.campaign.sampling import Choices, pairs_in, sample, typed_options
+from hearsay.campaign.sampling import Choices, pairs_in, probes_of, sample, typed_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
 from hearsay.driver.system_file import load_system, with_defaults
@@ -185,7 +185,7 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
         BadInput: An option is wrong; the message names it.
     """
     return tuple(
-        replace(choices, matrix=number)
+        replace(choices, matrix=number, budget_s=spec.budget.seconds)
         for number, matrix in enumerate(spec.matrix)
         for choices in _choices(matrix)
     )
@@ -234,7 +234,13 @@ def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> t
             places.append((seconds + task.expected_seconds / 2, number, task))
             seconds += task.expected_seconds
     places.sort(key=lambda place: place[:2])
-    return tuple(replace(task, number=number) for number, (_, _, task) in enumerate(places))
+    probes = (
+        replace(_sampled(choices, index, sampled, first_fresh), is_probe=True)
+        for index, one in enumerate(choices)
+        for sampled in probes_of(one)
+    )
+    tasks = chain((task for _, _, task in places), probes)
+    return tuple(replace(task, number=number) for number, task in enumerate(tasks))
 
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
@@ -319,17 +325,14 @@ def _random(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[T
         if one.matrix == matrix
     }
     for seed, index in product(seeds, orders):
-        sampled = next(orders[index])
-        given = read_options(with_defaults(typed_options(choices[index].fixed, sampled)))
-        yield Task(
-            number=0,
-            live=True,
-            seed=seed,
-            given=given,
-            choices=index,
-            sampled=sampled,
-            is_extra=True,
-        )
+        yield _sampled(choices, index, next(orders[index]), seed)
+
+
+def _sampled(choices: Sequence[Choices], index: int, sampled: dict[str, str], seed: int) -> Task:
+    given = read_options(with_defaults(typed_options(choices[index].fixed, sampled)))
+    return Task(
+        number=0, live=True, seed=seed, given=given, choices=index, sampled=sampled, is_extra=True
+    )
 
 
 def _seeds(seeds: str | Fresh, first_fresh: int) -> range:

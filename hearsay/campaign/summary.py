@@ -26,7 +26,9 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.sampling import FAULTS, NO_FAULTS, Choices, pairs_in
 from hearsay.campaign.spec import NO_CANARY, first_seed
+from hearsay.campaign.starts import Starts
 from hearsay.campaign.task import Task, required_of
+from hearsay.checker.outages import Impact
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 
@@ -146,6 +148,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         tasks: The number of planned runs; of extra ones, only those that were made.
         counts: The number of runs for each verdict.
         faults: The number of runs in which each kind of fault was injected.
+        impact: What the faults of all live runs did.
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
@@ -167,6 +170,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     tasks: int
     counts: dict[str, int]
     faults: dict[str, int]
+    impact: Impact = Impact()
     checked: dict[str, int]
     invariants: tuple[str, ...]
     no_effect_percent: float = 0.0
@@ -249,6 +253,7 @@ def summarize(
         tasks=len(planned(tasks, findings)),
         counts=counts,
         faults=Counter(sorted(kind for ran in runs for kind in ran.faults)),
+        impact=_impact(runs),
         checked=Counter(sorted(name for ran in runs for name in ran.checked)),
         invariants=tuple(sorted({name for ran in runs for name in ran.invariants})),
         no_effect_percent=record.spec.no_effect_percent,
@@ -325,6 +330,10 @@ def _counts(ran: Iterable[Ran]) -> dict[str, int]:
     for one in ran:
         counts[one.verdict] += 1
     return counts
+
+
+def _impact(runs: Iterable[Ran]) -> Impact:
+    return sum((ran.impact for ran in runs if ran.impact is not None), Impact())
 
 
 def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]:
@@ -470,27 +479,32 @@ class Coverage(Struct, frozen=True, kw_only=True):
     Attributes:
         fixed: The options that the user has set, in words.
         reached: The values of runs that were judged valid or invalid; of faults, only those that
-            took effect.
+            took effect, and that caused a failover if they hit the leader.
         not_reached: The other values that could have been chosen.
         left_out: What is never tried, by the reason for that.
+        dropped: The values with which the system does not start, each with the error.
     """
 
     fixed: str
     reached: dict[str, tuple[str, ...]]
     not_reached: dict[str, tuple[str, ...]]
     left_out: dict[str, tuple[str, ...]]
+    dropped: dict[str, str] = {}
 
 
 def coverage_of(
     all_choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
 ) -> Iterator[Coverage]:
     """Yield the coverage of each of a campaign's ``Choices``."""
+    starts = Starts(tasks, findings)
     for number, choices in enumerate(all_choices):
-        seen = {
-            value
-            for ran in findings.ran.values()
-            if ran.is_judged and tasks[ran.task].choices == number
-            for value in _tried(choices, tasks[ran.task], ran)
+        runs = [it for it in findings.ran.values() if tasks[it.task].choices == number]
+        impact = _impact(runs)
+        seen = {it for ran in runs if ran.is_judged for it in _tried(choices, tasks[ran.task], ran)}
+        seen -= {
+            (FAULTS, kind)
+            for kind, names in choices.kinds.items()
+            if impact.deposing.intersection(names) and impact.failed_over.isdisjoint(names)
         }
         reached, not_reached = (
             {
@@ -505,6 +519,7 @@ def coverage_of(
             reached=reached,
             not_reached=not_reached,
             left_out=choices.left_out,
+            dropped={"=".join(it): ran.cause for it, ran in starts.dropped(number) if it},
         )
 
 

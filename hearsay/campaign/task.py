@@ -32,6 +32,7 @@ class Task(Struct, frozen=True, kw_only=True):
         sampled: The values that were chosen.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
+        is_probe: True if it is made only to learn whether the system starts with its values.
     """
 
     number: int
@@ -42,6 +43,7 @@ class Task(Struct, frozen=True, kw_only=True):
     sampled: dict[str, str] = {}
     explore: str = RANDOM
     is_extra: bool = False
+    is_probe: bool = False
 
     @property
     def is_random(self) -> bool:
@@ -91,7 +93,9 @@ def required_of(tasks: Sequence[Task]) -> set[int]:
     Other live runs that fill the time count as one such set: quick simulations must not crowd them
     out.
     """
-    order = sorted(tasks, key=lambda task: not task.given.get("faults"))
+    order = sorted(
+        (it for it in tasks if not it.is_probe), key=lambda task: not task.given.get("faults")
+    )
     fills_time = any(task.live and task.is_extra and not task.is_random for task in tasks)
     chosen = (task for task in reversed(order) if task.is_random or (task.live and fills_time))
     return set({task.choices: task.number for task in chosen}.values())

@@ -7,6 +7,7 @@ from typing import assert_never
 
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import Ending, FailureGroup, KnownSummary, Summary
+from hearsay.checker.outages import without_failover
 from hearsay.histories.quantities import format_count
 
 
@@ -59,6 +60,7 @@ def tested(summary: Summary) -> dict[str, str]:
     rows = {
         "runs": f"{worlds} in {summary.seconds:,.0f} s: {counts(summary.counts)}",
         "faults": _in_runs(summary.faults) or "none",
+        "effects": str(summary.impact) if summary.impact.faults else "",
         "checked": _in_runs(summary.checked) or "nothing",
         "invariants": ", ".join(summary.invariants),
     }
@@ -110,8 +112,9 @@ def sightings(known: KnownSummary) -> str:
 
 
 def warnings(summary: Summary) -> list[str]:
-    """Return a warning for each known failure without a signature."""
-    return [
+    """Warn of each known failure without a signature, and of faults that no failover followed."""
+    vain = summary.impact.deposing - summary.impact.failed_over
+    return [f"warning: {without_failover(vain)}"] * bool(vain) + [
         f"warning: the known failure {known.finding!r} has no signature, so it may hide other bugs"
         + "".join(f"; it matched signature = {name!r}" for name in known.matched)
         for known in summary.known

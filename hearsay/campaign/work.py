@@ -178,6 +178,7 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
         run=_name(done.directory),
         seconds=_seconds(clock),
         effective=_effective(done),
+        impact=done.impact,
         checked=tuple(name for name in decided if name not in _ABOUT_THE_RUN),
         invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
     )
@@ -282,6 +283,8 @@ def _shrink_live(place: WorkerSettings, item: Shrink, seconds: float) -> SmallRu
     if found.best is None or found.run is None or found.run.directory is None:
         what = "no smaller run failed" if found.is_exact else "it did not fail again"
         return f"{what} in {format_count(found.total.judged, 'trial')}"
+    if found.best == found.original:
+        return f"no smaller run failed in {format_count(found.total.judged, 'trial')}"
     kinds = (event.kind for event in found.run.events if isinstance(event, FaultBegan))
     size = f"{describe_size(found.best)}; {found.rate}"
     story = (size, *map(str.strip, found.best.schedule.describe().splitlines()))

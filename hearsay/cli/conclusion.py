@@ -31,7 +31,7 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     shown; ``hearsay explain`` prints the full details.
     """
     verdict, path = run.overall, shlex.quote(str(run.path))
-    counts, warnings = [_statistics_line(run)], [f"warning: {it}" for it in run.warnings]
+    counts, warnings = _statistics_lines(run), [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
         counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
         warnings[:0] = fault_lines(run.events)
@@ -50,17 +50,20 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     return run.exit_code
 
 
-def _statistics_line(run: JudgedRun) -> str:
-    """Return the counts of operations and faults, and the longest outage if any, in one line."""
+def _statistics_lines(run: JudgedRun) -> list[str]:
+    """Return the counts of operations and faults, the longest outage, and what faults did."""
     measured = stats(run.history)
     counts = measured.counts
     outage = max((window.length for window in measured.unavailable), default=0)
     unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
     faults = format_count(len(run.history.effective_faults), "fault")
-    return (
+    said = (
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
-        f" {counts.unknown:,} unknown; {faults}{unanswered}"
+        f" {counts.unknown:,} unknown"
     )
+    if run.impact is not None and (run.impact.faults or run.impact.stall_ns):
+        return [said + unanswered, str(run.impact)]
+    return [f"{said}; {faults}{unanswered}"]
 
 
 # --------------------------------------------------------------------------------------

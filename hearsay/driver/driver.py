@@ -30,6 +30,7 @@ Laws:
     fault never began.
 9.  A fault with a trigger is scheduled by its event.  If it has to wait for another step, up to
     ``SHIFT_MAX`` of that wait are not taken from its duration; an ``Undo`` is told to ``Hurry``.
+10. The faults of a paced plan get their times during the run, from a ``Pacer``.
 
 Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
@@ -48,7 +49,7 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final, assert_never
 
-from msgspec import structs
+from msgspec import UNSET, structs
 
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import Nanos, NodeId
@@ -70,6 +71,7 @@ from hearsay.driver.effects import (
 from hearsay.driver.fault_times import FaultTime, FaultTimes
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
+from hearsay.driver.pacing import Pacer, Reactions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
     Completed,
@@ -150,8 +152,13 @@ class Driver:
         self._generator = generator
         self._final_generator = final_generator
         self._faults = faults
-        self._times = FaultTimes(faults)
-        self._faults_held: set[int] = set()
+        self._reactions = Reactions([f"n{number}" for number in range(options.nodes_count)])
+        self._pacer: Pacer | None = None
+        if any(fault.waits or fault.holds for fault in faults):
+            limit, patience = options.time_limit, options.reaction_max
+            self._pacer = Pacer(faults, self._reactions, limit=limit, patience=patience)
+        self._times = FaultTimes(() if self._pacer else faults)
+        self._is_bereaved = False
         self._pending: Inject | Undo | Hurry | None = None
         """The step of the nemesis that is under way; ``Hurry`` stands for a hurried ``Undo``."""
         self._pending_ends = Nanos(0)
@@ -195,7 +202,12 @@ class Driver:
 
     def next_fault(self) -> int:
         """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
-        return self._start + self._times.next_due() if self._phase is Phase.MAIN else FOREVER
+        due = min(self._times.next_due(), self._pacer.next_time() if self._pacer else FOREVER)
+        return self._start + due if self._phase is Phase.MAIN else FOREVER
+
+    def times_used(self) -> Sequence[FaultTime]:
+        """Return the times that the faults so far were given; a paced run may not reach all."""
+        return self._times.faults
 
     def place_of_event(self, fault: int) -> NodeId | None:
         """Return the node whose event has fired ``fault``; ``None`` for a fault at a time."""
@@ -211,6 +223,20 @@ class Driver:
             recovery_max=max(self._options.recovery_max, least),
             settle_max=max(self._options.settle_max, least),
         )
+
+    def give_up_on_dead(self, patience: Nanos, now: Nanos) -> None:
+        """Wait at most ``patience`` for each step after healing: a node has died for good."""
+        self._advance(now)
+        if self._phase in (Phase.PROBING, Phase.RECOVERING) and not self._is_bereaved:
+            self._is_bereaved = True
+            self._options = replace(self._options, settle_max=patience)
+            self._phase_over = min(self._phase_over, Nanos(now + patience))
+
+    def end_paced_faults(self, now: Nanos) -> None:
+        """End the main phase of a paced run, since too many nodes have died to make progress."""
+        self._advance(now)
+        if self._phase is Phase.MAIN and self._pacer is not None:
+            self._phase_over = min(self._phase_over, now)
 
     def start(self, now: Nanos, *, is_live: bool = False) -> tuple[Effect, ...]:
         """Open the clients.  Call this once, before anything else.
@@ -259,8 +285,10 @@ class Driver:
         """Record that a fault has begun, and what it does to which nodes."""
         fault, now = began.fault, began.time
         self._on_fault_reported(now)
-        self._faults_held.add(fault)
-        heapq.heappush(self._undo_due, (self._pending_ends, fault))
+        self._reactions.active[fault] = began
+        self._reactions.restart(now - self._start, self._op)
+        if not self._faults[fault].holds:
+            heapq.heappush(self._undo_due, (self._pending_ends, fault))
         if (cause := self._times.causes.get(fault)) is not None:
             event, time = cause
             ago_ms = (now - self._start - time) / 1e6
@@ -275,6 +303,11 @@ class Driver:
         self._miss(fault, why)
         self._times.release(fault, now - self._start)
         return self._taken()
+
+    def record_leader(self, leader: str, now: Nanos) -> None:
+        """Record which node leads; "" if none does.  Without this, only answers pace the faults."""
+        self._advance(now)
+        self._reactions.led_by(leader, self._op)
 
     def notice(self, event: Occurrence, now: Nanos) -> bool:
         """Show the triggers an event; return whether one has fired, which calls for a ``poll``."""
@@ -298,7 +331,7 @@ class Driver:
     def record_healing(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
         """Record that healing has ended all active faults; ``evidence`` says what was done."""
         self._advance(now)
-        for fault in sorted(self._faults_held):
+        for fault in sorted(self._reactions.active):
             self._fault_ended(fault, evidence)
         self._step_done |= self._phase is Phase.HEALING
         return self._taken()
@@ -437,7 +470,9 @@ class Driver:
             case Phase.CATCHING_UP:
                 if (over or self._step_done) and not self._in_flight:
                     self._last_reads_from = self._now
-                    self._enter(Phase.FINAL, Nanos(self._now + self._options.final_max))
+                    options, is_vain = self._options, self._is_bereaved and not self._recovered
+                    duration = options.settle_max if is_vain else options.final_max
+                    self._enter(Phase.FINAL, Nanos(self._now + duration))
                     self._begin_final_generator()
             case Phase.FINAL:
                 self._run_final(over)
@@ -454,6 +489,8 @@ class Driver:
             self._undo_and_inject()
             self._invoke_what_is_due()
         if over or self._exhausted or self._problem is not None:
+            for fault in self._reactions.active:
+                self._stop_holding(fault)
             for fault, why in self._times.rest(self._now - self._start):
                 self._miss(fault, why)
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}", self._main_topic)
@@ -523,6 +560,8 @@ class Driver:
             if self._undo_due:
                 times.append(self._undo_due[0][0])
             times += (Nanos(self._start + time) for time in self._times.next_times())
+            if self._pacer is not None:
+                times.append(Nanos(self._start + self._pacer.next_time()))
         earliest = FOREVER
         for time in times:
             if self._now < time < earliest:
@@ -543,10 +582,23 @@ class Driver:
                 self._begin(Undo(number))
             elif (due := self._times.take(elapsed)) is not None:
                 self._inject(*due)
+            elif self._pacer is not None and (step := self._pacer.take(elapsed)) is not None:
+                number, begins = step
+                if begins:
+                    self._times.add(replace(self._faults[number], at=Nanos(elapsed)))
+                else:
+                    self._stop_holding(number)
+                    self._begin(Undo(number))
             else:
                 return
         if isinstance(self._pending, Undo) and self._times.is_urgent(elapsed):
             self._begin(Hurry())
+
+    def _stop_holding(self, number: int) -> None:
+        """Give a fault that awaits a reaction the duration that it has had."""
+        if (fault := self._times.faults[number]).holds:
+            duration = Nanos(self._now - self._start - fault.at)
+            self._times.faults[number] = replace(fault, duration=duration, holds=False)
 
     def _inject(self, at: Nanos, number: int) -> None:
         duration = self._faults[number].duration
@@ -568,8 +620,11 @@ class Driver:
         self._pending = None
 
     def _fault_ended(self, fault: int, evidence: str, effect: bool | None = None) -> None:
-        self._faults_held.remove(fault)
-        self._journal(FaultEnded(time=self._now, fault=fault, evidence=evidence, effect=effect))
+        del self._reactions.active[fault]
+        self._reactions.restart(self._now - self._start, self._op)
+        ended = FaultEnded(time=self._now, fault=fault, evidence=evidence, effect=effect)
+        successor = self._reactions.successors.get(fault, UNSET)
+        self._journal(structs.replace(ended, successor=successor))
 
     def _miss(self, fault: int, why: str) -> None:
         self._journal(Note(time=self._now, text=why, fault=fault))
@@ -653,7 +708,9 @@ class Driver:
             self._replace(process)
         else:
             self._free.append(process)
-        self._recovered |= self._phase is Phase.RECOVERING and isinstance(outcome, Ok)
+        if isinstance(outcome, Ok):
+            self._recovered |= self._phase is Phase.RECOVERING
+            self._reactions.succeeded(waiting.op, self._now - self._start)
         try:
             completion = Completion(self._now, process, waiting.call, outcome)
             self._generator = self._generator.update(completion)

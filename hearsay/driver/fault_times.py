@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import pairwise
 
 from hearsay.base.names import Nanos
 from hearsay.histories.op import FOREVER
@@ -17,33 +16,44 @@ class FaultTime:
     """The start of a scheduled fault, counted from the start of the run, and its duration.
 
     With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats`` the fault before it,
-    it begins to wait only when that is over.
+    it begins to wait only when that is over.  For ``waits`` and ``holds`` see ``Timed``.
     """
 
     at: Nanos
     duration: Nanos
     trigger: Trigger | None = None
     repeats: bool = False
+    waits: bool = False
+    holds: bool = False
 
 
 class FaultTimes:
     """The faults of one run that have not begun.  All times count from the start of the run.
 
-    Every fault is handed out exactly once: by ``take``, ``given_up`` or ``rest``.
+    Every fault that was added is handed out exactly once: by ``take``, ``given_up`` or ``rest``.
     """
 
-    def __init__(self, faults: Sequence[FaultTime]) -> None:
-        assert all(a.at <= b.at for a, b in pairwise(faults)), faults
+    def __init__(self, faults: Iterable[FaultTime] = ()) -> None:
         self.causes: dict[int, tuple[Occurrence, int]] = {}
         """The event that has fired each triggered fault, and its time."""
-        self._faults = faults
-        self._left = set(range(len(faults)))
-        self._timed = [(one.at, n) for n, one in enumerate(faults) if one.trigger is None]
+        self.faults: list[FaultTime] = []
+        self._left: set[int] = set()
+        self._timed: list[tuple[Nanos, int]] = []
         self._fired: list[tuple[Nanos, int]] = []
-        self._to_arm = [(f.at, n) for n, f in enumerate(faults) if f.trigger and not f.repeats]
+        self._to_arm: list[tuple[Nanos, int]] = []
         self._armed: dict[int, int] = {}
         """The faults that wait for an event, and how many matching ones each has seen."""
         self._changed_at: dict[Occurrence, int] = {}
+        for fault in faults:
+            self.add(fault)
+
+    def add(self, fault: FaultTime) -> None:
+        """Add the next fault, which must not be due before those that are there."""
+        assert not self.faults or self.faults[-1].at <= fault.at, fault
+        self._left.add(number := len(self.faults))
+        self.faults.append(fault)
+        if not fault.repeats:
+            heapq.heappush(self._to_arm if fault.trigger else self._timed, (fault.at, number))
 
     def see(self, event: Occurrence, now: int) -> bool:
         """Fire the triggers that wait for ``event``; return whether there was one."""
@@ -78,7 +88,7 @@ class FaultTimes:
 
     def release(self, number: int, now: int) -> None:
         """Note that a fault is being undone or was left out, so that its repetition may wait."""
-        if number + 1 < len(self._faults) and self._faults[number + 1].repeats:
+        if number + 1 < len(self.faults) and self.faults[number + 1].repeats:
             heapq.heappush(self._to_arm, (Nanos(now), number + 1))
 
     def given_up(self, now: int) -> Iterator[tuple[int, str]]:
@@ -86,7 +96,7 @@ class FaultTimes:
         self._arm(now)
         while overdue := [number for number in self._armed if now >= self._limit(number)]:
             for number in overdue:
-                within_ns = self._limit(number) - self._faults[number].at
+                within_ns = self._limit(number) - self.faults[number].at
                 yield number, self._never_fired(number, f"within {within_ns / 1e9:g} s")
                 del self._armed[number]
                 self._left.remove(number)
@@ -96,7 +106,7 @@ class FaultTimes:
     def rest(self, now: int) -> Iterator[tuple[int, str]]:
         """Hand out all faults that are left when the workload ends, each with the reason."""
         for number in sorted(self._left):
-            fault = self._faults[number]
+            fault = self.faults[number]
             if fault.trigger is None or number in self.causes or now < fault.at:
                 yield number, "skipped: the workload ended before the fault was due"
             else:
@@ -126,9 +136,9 @@ class FaultTimes:
 
     def _limit(self, number: int) -> int:
         within_ns = self._trigger(number).within_ns
-        return FOREVER if within_ns is None else self._faults[number].at + within_ns
+        return FOREVER if within_ns is None else self.faults[number].at + within_ns
 
     def _trigger(self, number: int) -> Trigger:
-        trigger = self._faults[number].trigger
+        trigger = self.faults[number].trigger
         assert trigger is not None, number
         return trigger

@@ -26,6 +26,7 @@ class DriverOptions:
         final_max: Limit for the final reads.
         settle_max: Limit for waiting until all nodes agree.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
+        reaction_max: A paced fault waits at least this long for the system's reaction.
     """
 
     concurrency: int
@@ -37,6 +38,7 @@ class DriverOptions:
     final_max: Nanos = PATIENCE
     settle_max: Nanos = PATIENCE
     reconnect_ops: int = 0
+    reaction_max: int = 0
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -32,7 +33,8 @@ from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisErr
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.kinds import ALL
 from hearsay.nemesis.plan import Pace, plan
-from hearsay.nemesis.schedule import Schedule, Timed, check_fits, heal_at
+from hearsay.nemesis.schedule import Schedule, check_fits, heal_at
+from hearsay.runs.limits import read_duration
 from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.resolve import check_options, clients_of
@@ -74,6 +76,7 @@ def plan_faults(
     """Return the schedule of faults for a run, drawn from its seed or read from its file.
 
     ``catalogue`` has the faults of its system; if it is not given, that system is loaded.
+    Unless ``pace`` or the options fix the times, drawn faults are paced by the system's progress.
 
     Raises:
         BadInput: A kind of fault is unknown, or impossible in this system or time; or the
@@ -81,6 +84,8 @@ def plan_faults(
     """
     catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
     if options.schedule is not None:
+        if options.fault_time is not None:
+            raise BadOption("--fault-time", "it cannot be combined with --schedule")
         if options.at_events:
             raise BadOption(
                 "--at-events",
@@ -93,14 +98,15 @@ def plan_faults(
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
-    until = Nanos(int(options.time_s * 1e9))
+    until, fixed = Nanos(int(options.time_s * 1e9)), fixed_pace(options)
     try:
         return plan(
             derive(options.seed, "nemesis"),
             tuple(chain.from_iterable(named)),
             nodes,
             until,
-            pace=pace or _pace(options),
+            pace=pace or fixed,
+            is_paced=pace is None and fixed is None,
             leader_first=leader_first,
             at_once=at_once,
             at_events=options.at_events,
@@ -110,13 +116,25 @@ def plan_faults(
         raise BadOption("--faults", str(error)) from error
 
 
-def _pace(options: RunOptions) -> Pace:
-    """Return the usual pace, or a slower one if the run requires availability.
+def fixed_pace(options: RunOptions) -> Pace | None:
+    """Return the pace of a run whose faults have fixed lengths; raise ``BadInput`` for wrong ones.
 
-    Its faults must outlast the time-out: else a node that just waits for their end is available.
+    If the run requires availability, its faults must outlast the time-out: else a node that just
+    waits for their end is available.
     """
-    usual, least_ns = Pace(), options.operation_timeout_ms * MS + SECOND
-    if AVAILABILITY not in options.workload_options or least_ns <= usual.duration_min_ns:
+    usual = Pace()
+    if options.fault_time is not None:
+        least, _, most = options.fault_time.partition("..")
+        least_s, most_s = (read_duration("fault-time", it) for it in (least, most or least))
+        if not 0.001 <= least_s <= most_s < math.inf:
+            why = "must be a time, or a range such as 2s..5s, of at least 1 ms"
+            raise BadOption("--fault-time", f"{options.fault_time!r} {why}")
+        least_ns, most_ns = round(least_s * 1e9), round(most_s * 1e9)
+        interval_ns = usual.interval_ns - usual.duration_min_ns + least_ns
+        return Pace(duration_min_ns=least_ns, duration_max_ns=most_ns, interval_ns=interval_ns)
+    if AVAILABILITY not in options.workload_options:
+        return None
+    if (least_ns := options.operation_timeout_ms * MS + SECOND) <= usual.duration_min_ns:
         return usual
     return Pace(
         duration_min_ns=least_ns,
@@ -218,20 +236,38 @@ def driver_of(
             quiet=Nanos(round(workload.quiet_s * 1e9) if reads_at_end else 0),
             settle_max=settle_max,
             reconnect_ops=clients_of(options).reconnect_ops,
+            reaction_max=round(1.5e9 * (options.stall_max_s or 0)),  # Or no fault would show one.
         ),
         Scripted(script.calls)
         if script
         else _drawn(options, workload, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
-        _times(schedule.steps[:-1]),
+        fault_times(schedule),
     )
 
 
-def _times(steps: Sequence[Timed]) -> list[FaultTime]:
+def fault_times(schedule: Schedule) -> list[FaultTime]:
+    """Return what the driver must know of the faults in ``schedule``."""
     return [
-        FaultTime(Nanos(step.at_ns), Nanos(step.duration_ns), step.when, step.repeats(before))
-        for before, step in pairwise((heal_at(0), *steps))
+        FaultTime(it.at_ns, it.duration_ns, it.when, it.repeats(before), it.waits, it.holds)
+        for before, it in pairwise((heal_at(0), *schedule.steps[:-1]))
     ]
+
+
+def as_used(planned: Schedule, driver: Driver) -> Schedule:
+    """Return a paced plan with the times that ``driver`` has given its faults, as far as it got."""
+    steps = [
+        replace(
+            step,
+            at_ns=Nanos(used.at // MS * MS),
+            duration_ns=Nanos(used.duration // MS * MS),
+            waits=False,
+            holds=False,
+        )
+        for step, used in zip(planned.steps, driver.times_used(), strict=False)
+    ]
+    ends = (step.end_ns for step in (*steps, planned.steps[-1]))
+    return Schedule(steps=(*steps, heal_at(max(ends))))
 
 
 def _drawn(

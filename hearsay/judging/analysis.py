@@ -11,6 +11,14 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.metrics import Metric
+from hearsay.checker.outages import (
+    STALLS,
+    Impact,
+    check_stalls,
+    impact_of,
+    stalls_of,
+    without_failover,
+)
 from hearsay.checker.raft.life import ClusterLife, cluster_life
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event, Note, without_calls
@@ -41,6 +49,7 @@ class Analysis:
         history: The operations and faults in it.
         verdicts: One for each checker, by name, in the order in which they are shown.
         metrics: What was measured, by name.
+        impact: What the faults did, in a live run.
         life: Roles, terms and log positions of the nodes over time, for drawing.
         traces: The events that each node recorded, by its name.
         warnings: Parts of files that were left out, such as a torn last line; and the ways in which
@@ -53,6 +62,7 @@ class Analysis:
     history: History
     verdicts: Mapping[str, Verdict]
     metrics: Mapping[str, Metric]
+    impact: Impact | None = None
     life: ClusterLife
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
@@ -105,6 +115,15 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         history,
         besides_calls,
     )
+    impact = None
+    if not record.is_simulated:
+        nodes = [f"n{number}" for number in range(record.options.nodes)]
+        stalls = list(stalls_of(besides_calls, history, nodes))
+        impact = impact_of(besides_calls, history, nodes, stalls)
+        if impact.deposing and not impact.failovers:
+            warnings.append(without_failover(impact.deposing))
+        if record.options.stall_max_s is not None:
+            verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
     if (written.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(UNDECIDED)
     for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
@@ -115,6 +134,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         history=history,
         verdicts=verdicts,
         metrics=metrics,
+        impact=impact,
         life=cluster_life(traces),
         traces=traces,
         warnings=tuple(warnings),

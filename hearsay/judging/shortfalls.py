@@ -38,7 +38,7 @@ class _Span(NamedTuple):
 def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
-    Also repeat the journal's notes about stalls and missing polls.
+    Also repeat the journal's notes about stalls, missing polls and stuck clients.
 
     Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
     """
@@ -57,7 +57,7 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
         *(() if stalls else _missed_rate(options, len(undisturbed), seconds)),
         *_silent_nodes(options, calls, undisturbed),
         *_standstill(history.effective_faults, calls),
-        *(note.text for note in notes if note.topic == "polls"),
+        *(note.text for note in notes if note.topic in ("polls", "clients")),
     ]
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Self
 from hearsay.base.errors import ExitCode, worst
 from hearsay.checker.base import Budget
 from hearsay.checker.metrics import LIMIT_EXCEEDED
+from hearsay.checker.outages import Impact
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
@@ -38,12 +39,14 @@ class JudgedRun(Judgement):
     Attributes:
         options: The options with which it was made, such as `options.seed`.
         directory: Its files (see `path`); `None` if they were not kept.
+        impact: What the faults of a live run did: `impact.failovers`, `impact.restarts` ...
         incomplete: The `reason` why it ended early, if it did.
         unsaved: The reason why its verdict could not be stored; else "".
     """
 
     options: RunOptions
     directory: RunDirectory | None = None
+    impact: Impact | None = None
     incomplete: Incomplete | None = None
     unsaved: str = ""
 
@@ -126,6 +129,7 @@ def judge_run(
         no_report=stored.no_report,
         options=analysis.record.options,
         directory=run,
+        impact=analysis.impact,
         unsaved=stored.unsaved,
     )
 

@@ -60,6 +60,7 @@ class MachineRecord(Struct, frozen=True, kw_only=True):
 
     Attributes:
         kernel, journal: Their digests.
+        plan: The faults as they were planned; a replay paces them again.
         interrupt_ns: The virtual time at which Ctrl-C took effect, if it came.
         files: The digest of each file that the run has read, by its path.
     """
@@ -68,6 +69,7 @@ class MachineRecord(Struct, frozen=True, kw_only=True):
     journal: str
     settings: MachineSettings
     inheritance: Inheritance
+    plan: Schedule
     stop_on_violation: bool
     interrupt_ns: int | None
     files: dict[str, str]
@@ -136,6 +138,7 @@ def run_deterministic(
             journal=digest_of(run.journal),
             settings=job.settings,
             inheritance=job.inheritance,
+            plan=schedule,
             stop_on_violation=stop_on_violation,
             interrupt_ns=None if done.interrupt_ns == FOREVER else done.interrupt_ns,
             files=done.files,
@@ -154,7 +157,7 @@ def replay_until(
     not end in time); and the digests of the files that were read.
     """
     original = read_machine(run)
-    asked = _asked(run, run.read_schedule(), stop_on_violation=original.stop_on_violation)
+    asked = _asked(run, original.plan, stop_on_violation=original.stop_on_violation)
     if command:
         asked = structs.replace(asked, until_ns=until_ns, command=command)
     job = structs.replace(_job(asked, run, original), until_ns=until_ns, lingers=bool(command))

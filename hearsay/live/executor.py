@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol, TypeAlias, assert_never
 from msgspec.structs import replace
 
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
 from hearsay.driver.effects import (
@@ -31,7 +31,7 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.histories.call import Call, Ok, Outcome, Txn
-from hearsay.histories.cluster.event import Completed, Event
+from hearsay.histories.cluster.event import Completed, Event, Note
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
@@ -49,6 +49,10 @@ STEP_TIMEOUT_S: Final = 40.0
 A step that hangs must not delay the healing of other faults. But a step may have to start a node,
 so the limit is longer than a usual start; a slower one goes on by itself.
 """
+
+BEREAVED_PATIENCE: Final = Nanos(4 * SECOND)
+LOST_PATIENCE: Final = Nanos(SECOND // 2)
+"""The time that the others get to recover if a node is dead for good; less if they cannot."""
 
 
 class Watcher(Protocol):
@@ -99,6 +103,7 @@ class LiveRun:
         self._failure: BaseException | None = None
         self._problem: str | None = None
         self._interrupts: set[str] = set()
+        self._stuck, self._has_warned = 0, False
         self._diversion: Callable[[], Awaitable[None]] | None = None
 
     async def run(self) -> str | None:
@@ -158,6 +163,12 @@ class LiveRun:
         excuse = self._excuse(NodeId(node))
         self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now(), excuse))
 
+    def led_by(self, leader: str) -> None:
+        """Record which node leads; "" if none does."""
+        if self._driver.phase is Phase.MAIN:
+            self._driver.record_leader(leader, self._clock.now())
+            self._input.set()
+
     def notice(self, event: Occurrence) -> None:
         """Fire the faults that wait for ``event``."""
         if self._driver.notice(event, self._clock.now()):
@@ -201,6 +212,7 @@ class LiveRun:
                 case WriteEvent():
                     if type(event := effect.event) is Completed:
                         event = replace(event, node=self._clients[event.process].asked)
+                        events += self._warn_if_stuck(event)
                     events.append(event)
                 case Dispatch():
                     calls[effect.process] = effect.call
@@ -265,6 +277,19 @@ class LiveRun:
         self._completions.append((at_ns, process, outcome))
         self._input.set()
 
+    def _warn_if_stuck(self, ended: Completed) -> list[Note]:
+        """Return a note, once, if the calls of all clients in a row have timed out connecting."""
+        is_stuck = self._clients[ended.process].connecting
+        self._stuck = 0 if type(ended.outcome) is Ok else self._stuck + is_stuck
+        if self._stuck < len(self._clients) or self._has_warned or self._system.is_asleep():
+            return []
+        self._has_warned = True
+        text = (
+            f"all clients hung in connect() at {ended.time / 1e9:.1f} s, so nothing was tested"
+            " meanwhile; give it a time limit, or lower Clients.connect_timeout_s"
+        )
+        return [Note(time=ended.time, text=text, topic="clients")]
+
     def _close(self, process: ProcessId) -> None:
         client = self._clients.pop(process)
         client.abandon()
@@ -286,6 +311,7 @@ class LiveRun:
                 await self._nemesis.take(step)
                 self._system.nodes.hurry.clear()
             case ProbeConnectivity():
+                self._allow_for_dead()
                 self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
@@ -308,3 +334,12 @@ class LiveRun:
                 node, status, last_lines, now, excuse=excuse, exit_status=exit_status
             )
         )
+        self._allow_for_dead()
+
+    def _allow_for_dead(self) -> None:
+        """Tell the driver not to wait for nodes that have died, if there are any."""
+        if self._system.nodes.dead_for_good():
+            is_lost, now = self._system.is_lost(), self._clock.now()
+            self._driver.give_up_on_dead(LOST_PATIENCE if is_lost else BEREAVED_PATIENCE, now)
+            if is_lost:
+                self._driver.end_paced_faults(now)

@@ -17,6 +17,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from hearsay.base.errors import BadOption, EnvironmentFailure, ExitCode
+from hearsay.base.files import replace_file
 from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in, watched
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive
@@ -28,7 +29,7 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.shortcuts import watching
 from hearsay.checker.verdict import Anomaly, ForeignCall
 from hearsay.driver.driver import Phase
-from hearsay.driver.planning import driver_of, left_out
+from hearsay.driver.planning import as_used, driver_of, left_out
 from hearsay.driver.system_file import on_network
 from hearsay.histories.cluster.event import (
     Completed,
@@ -137,9 +138,6 @@ async def run_live(
                 await pause(rest_s)
                 await _await_first_settling(options, run, running)
                 driver.extend_limits(Nanos(round(running.nodes.patience_s * 1e9)))
-                knows_roles = running.polling.knows_roles() or bool(run.traces())
-                if overrides(system, "leader") and not knows_roles:
-                    await stopping.enter_async_context(observer.watching_leader())
                 live = LiveRun(
                     driver=driver,
                     system=running,
@@ -152,6 +150,8 @@ async def run_live(
                 if monitor is not None:
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
                 _report_to(live, running, schedule)
+                if running.polling.knows_roles() or overrides(system, "leader"):
+                    await stopping.enter_async_context(observer.watching_leader(live.led_by))
                 on_begin(live, running)
                 problem = await _interruptible(live)
                 await running.polling.finish(may_wait=problem is None)
@@ -168,6 +168,9 @@ async def run_live(
         raise EnvironmentFailure(str(error)) from error
     finally:
         ports.close()
+        if schedule.is_paced:
+            with suppress(OSError):  # The journal reports a full disk.
+                replace_file(run.schedule, schedules.encode(as_used(schedule, driver)))
     seal(run)
     if mistake := driver.mistake or (stopper and stopper.mistake):
         raise mistake
@@ -226,6 +229,7 @@ def _system(
         workload=chosen.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
+        clock_speed=options.clock_speed,
         client_processes=options.client_processes,
         concurrency=options.concurrency,
         messages=run.messages,
@@ -291,9 +295,9 @@ class Observer:
             await self.look()
 
     @asynccontextmanager
-    async def watching_leader(self) -> AsyncIterator[None]:
-        """Ask the system now and then which node leads."""
-        async with _repeating(self.ask, LEADER_INTERVAL_S):
+    async def watching_leader(self, tell: Callable[[str], None]) -> AsyncIterator[None]:
+        """Ask the system now and then which node leads, and ``tell`` each answer."""
+        async with _repeating(partial(self.ask, tell), LEADER_INTERVAL_S):
             yield
 
     async def look(self) -> None:
@@ -306,8 +310,12 @@ class Observer:
         )
         self._running, self._sizes = running, sizes
 
-    async def ask(self) -> None:
-        leader = await self._system.guarded.presumed_leader(self._system.nodes.all)
+    async def ask(self, tell: Callable[[str], None]) -> None:
+        system = self._system
+        if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
+            tell(system.polling.leader() or "")
+            return
+        tell(leader := await system.guarded.presumed_leader(system.nodes.all))
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))

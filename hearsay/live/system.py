@@ -74,6 +74,7 @@ class LiveSystem:
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
+        clock_speed: int = 1,
         client_processes: int = 1,
         concurrency: int = 1,
         messages: Path = Path(os.devnull),
@@ -89,6 +90,7 @@ class LiveSystem:
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
+            clock_speed: How many times as fast as true time the nodes' clocks run.
             client_processes: If it is above 1, the clients run in so many child processes.
             concurrency: The number of clients, which these share.
             messages: The file for the record of all messages, if they pass a router.
@@ -122,7 +124,7 @@ class LiveSystem:
         self.events: Final = EventWatch(directory, self.logs, self.nodes.leader, self.nodes.runs)
         self.nodes.on_start = self.events.started
         self._alarms = LogWatch(self.logs, system.logs.alarms)
-        self._attach(faults, rng)
+        self._attach(faults, rng, clock_speed)
         self._remote_clients = (
             ClientProcesses(self.guarded, client_processes, concurrency)
             if client_processes > 1
@@ -143,14 +145,14 @@ class LiveSystem:
         """Return the node to which each port of a proxy leads."""
         return self._network.links.targets() if isinstance(self._network, Proxies) else {}
 
-    def _attach(self, faults: Collection[Fault], rng: random.Random) -> None:
+    def _attach(self, faults: Collection[Fault], rng: random.Random, clock_speed: int) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)
         self._operator = operator = Operator(nodes)
         self.disks = Disks(
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
-        clocks = Clocks(self.names, faults)
+        clocks = Clocks(self.names, faults, clock_speed)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         stations = [self._network] if isinstance(self._network, Stations) else []
         nodes.attachments = (operator, self.disks, self._supervisors, *stations)
@@ -165,6 +167,7 @@ class LiveSystem:
             members=operator,
             own=operator,
             roles=roles,
+            names_leaders=knows_leader(system),
         )
 
     # --- beginning and end -----------------------------------------------------
@@ -253,9 +256,9 @@ class LiveSystem:
         """Return a function that names one of ``nodes`` for each call of a client."""
 
         def present(node: str) -> str:
-            if node not in self.disks.absent:
+            if node not in (absent := self._absent()):
                 return node
-            return next((other for other in nodes if other not in self.disks.absent), node)
+            return next((other for other in nodes if other not in absent), node)
 
         first = contact % len(nodes)
         match self._contact:
@@ -280,6 +283,20 @@ class LiveSystem:
         """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
         excuses = (self._supervisors.excuse(node) or self.disks.excuse(node) for node in nodes)
         return next(filter(None, excuses), "")
+
+    def _absent(self) -> Collection[str]:
+        """Return the nodes that are down for good."""
+        dead = self.nodes.dead_for_good()
+        return {*self.disks.absent, *dead} if dead else self.disks.absent
+
+    def is_lost(self) -> bool:
+        """Return whether the nodes that are down for good leave no majority, or none to ask."""
+        rest = set(self.names).difference(self._absent())
+        return 2 * len(rest) <= len(self.names) or rest.isdisjoint(self._contacts or self.names)
+
+    def is_asleep(self) -> bool:
+        """Return whether all nodes that clients may ask are down or paused."""
+        return not any(map(self.nodes.is_awake, self._contacts or self.names))
 
     async def unreachable(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
@@ -310,7 +327,7 @@ class LiveSystem:
         Raises:
             UserCodeFailed: The method timed out or has a bug.
         """
-        present = [name for name in self.names if name not in self.disks.absent]
+        present = [name for name in self.names if name not in self._absent()]
         for name in present:
             problem = await self.nodes.unready(name)
             if problem is None and self.disks.is_on_trial(name):
@@ -325,19 +342,23 @@ class LiveSystem:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
         over = loop_deadline(seconds)
         while True:
-            is_untold = False
+            is_untold = is_over = False
             try:
                 state = await self._settling()
             except UserCodeFailed as error:
                 state, is_untold = Settling(reason=str(error)), True
             self.nodes.require_no_early_death()
             await self._report_alarms()
+            if dead := self.nodes.dead_for_good():
+                is_over = state.reason is None or self.is_lost()
+                state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
+                is_untold = False
             if state.reason is None:
                 if down := ", ".join(sorted(self.disks.absent)):
                     return Settling(summary=f"left down with damaged files: {down}")
                 how = ", after a restart of all nodes and a bootstrap" * self._was_rescued
                 return replace(state, summary=state.summary + how, waits=())
-            if over() or self.guarded.wrong is not None:
+            if is_over or over() or self.guarded.wrong is not None:
                 if is_untold:  # The user's code failed, so the system is not to blame.
                     self.guarded.blame(state.reason)
                 return state

@@ -13,7 +13,9 @@ from typing import Final, TypeVar
 from hearsay.base.errors import ReportError
 from hearsay.base.files import replace_file, writing
 from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import SECOND
 from hearsay.checker.metrics import NO_METRICS, Metric
+from hearsay.checker.outages import STALLS
 from hearsay.checker.raft.life import (
     FOLLOWER,
     POINTS_MAX,
@@ -25,7 +27,7 @@ from hearsay.checker.raft.life import (
     cluster_life,
     thin,
 )
-from hearsay.checker.verdict import Invalid, Verdict, combine
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import (
     Down,
     Event,
@@ -44,6 +46,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.histories.notation import clock_for, event_number
 from hearsay.histories.op import FOREVER
+from hearsay.histories.quantities import seconds
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
 from hearsay.judging.inspector import ask
@@ -63,6 +66,8 @@ MOMENTS_MAX: Final = 8
 
 These are the moments of violations or, in a run without violations, of faults.
 """
+
+_STALL_LINES: Final = 4
 
 _READ_ONLY: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 """The errors raised by writing to a read-only store."""
@@ -92,7 +97,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
     try:
         messages = messages_of(analysis)
         routes = ask(analysis.inspector.routes, kind=Mapping, each=str)
-        analysis = _diagnosed(analysis)
+        analysis = _diagnosed(_with_logs_of_stalls(run, analysis))
     except UserCodeFailed:
         raise
     # A bug in drawing must never spoil a run (see ``render``); the rest of the page is still made.
@@ -119,6 +124,23 @@ def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
             raise
         return f"{run.verdict}: {error.strerror}"
     return ""
+
+
+def _with_logs_of_stalls(run: RunDirectory, analysis: Analysis) -> Analysis:
+    """Add to each stall what the nodes logged when it began, and when it ended."""
+    if not isinstance(verdict := analysis.verdicts.get(STALLS), Invalid):
+        return analysis
+    observations = read_observations(run.observations)
+    logs = NodeLogs(run.logs(), observations, analysis.record.clock_origin_ns)
+
+    def with_logs(stall: Anomaly) -> Anomaly:
+        lines = logs.lines((stall.since or 0) - SECOND // 2, (stall.at or 0) + SECOND // 2)
+        del lines[_STALL_LINES:-_STALL_LINES]
+        said = (f"{seconds(it.at)} {it.who}: {it.text}" for it in lines)
+        return replace(stall, details=(*stall.details, *said))
+
+    verdict = replace(verdict, anomalies=tuple(map(with_logs, verdict.anomalies)))
+    return replace(analysis, verdicts={**analysis.verdicts, STALLS: verdict})
 
 
 def _diagnosed(analysis: Analysis) -> Analysis:

@@ -184,6 +184,16 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
         ),
     ] = False
+    fault_time: Annotated[
+        str | None,
+        RunOption(
+            help="Fix how long each fault lasts: 3s, or 2s..5s.  [default: until the system has "
+            "reacted]",
+            metavar="TIMES",
+            only_live=True,
+            group=FAULTS,
+        ),
+    ] = None
     schedule: Annotated[
         str | None,
         RunOption(
@@ -193,6 +203,16 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
         ),
     ] = None
+    clock_speed: Annotated[
+        int,
+        RunOption(
+            help="Let the clocks of all nodes run this many times as fast, so that time-outs and "
+            "failovers come sooner.",
+            only_live=True,
+            group=FAULTS,
+            metavar="N",
+        ),
+    ] = 1
     time_s: Annotated[
         float,
         RunOption(
@@ -290,6 +310,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     ] = {}
     inspector: str = ""
     """The ``System.inspector`` of the system, so that the run can be judged again without it."""
+    stall_max_s: float | None = None
+    """The ``System.stall_max_s`` of the system, for the same reason."""
     branches: dict[int, int] = {}
     """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
 

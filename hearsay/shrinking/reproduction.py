@@ -34,6 +34,7 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         faults=tuple(dict.fromkeys(kind_of(step.fault) for step in candidate.steps)),
         at_once=None,
         at_events=False,
+        fault_time=None,
         schedule=None,
         time_s=candidate.time_ns / 1e9,
         concurrency=candidate.clients,

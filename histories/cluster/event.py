@@ -19,7 +19,7 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 
     ``workload`` and its ``options`` say what the run tested, so that the file can be judged by
     itself; ``workload`` is "" in a journal that no run wrote.  ``faults`` describes each planned
-    fault.  ``consistency_model`` names the guarantee that the run checked, if it
+    fault; a paced run may end before the last ones.  ``consistency_model`` names the guarantee that the run checked, if it
     differs from the workload's default.  ``workload_place`` says where a user's code defines the
     workload; it is for messages only, since a file must never make Hearsay run code.
     """
@@ -87,13 +87,15 @@ class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
     """A fault is undone.
 
     ``evidence`` says what it did ("dropped 812 bytes"); ``effect`` is true if it took effect, and
-    ``None`` if that is unknown.
+    ``None`` if that is unknown.  If another node took over as the leader under the fault, a live
+    run names that ``successor``.
     """
 
     time: Nanos
     fault: int
     evidence: str
     effect: bool | None = None
+    successor: str | UnsetType = UNSET
 
 
 class NodeDied(
@@ -166,8 +168,8 @@ class Settled(
         return f"settled: {self.detail}" if self.settled else f"not settled: {self.detail}"
 
 
-Topic: TypeAlias = Literal["", "main-phase", "polls"]
-"""What a note of a live run marks: the start or the end of the main phase, or missing polls."""
+Topic: TypeAlias = Literal["", "main-phase", "polls", "clients"]
+"""What a note of a live run marks: the main phase's start or end, missing polls, stuck clients."""
 
 
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omit_defaults=True):

@@ -13,7 +13,16 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Evidence, Link, together
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.parts import Capability, Parts
-from hearsay.nemesis.target import Resolved, Role, Target, resolve
+from hearsay.nemesis.target import (
+    AnyNode,
+    ChainRole,
+    Follower,
+    Leader,
+    Resolved,
+    Role,
+    Target,
+    resolve,
+)
 
 Hit: TypeAlias = tuple[Sequence[NodeId], Evidence]
 """The nodes that a fault has hit, and what it did there."""
@@ -26,7 +35,7 @@ class Scene:
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
     nodes. ``rng`` is the random generator for the fault's choices. ``there`` is the node whose
     event has fired the fault, if it had a trigger. ``damaged`` is the answer of
-    ``DiskControl.damaged_nodes``.
+    ``DiskControl.damaged_nodes``.  For ``names_leaders`` see ``Parts``.
     """
 
     nodes: tuple[NodeId, ...]
@@ -36,10 +45,15 @@ class Scene:
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
     there: NodeId | None = None
     damaged: Collection[NodeId] | None = None
+    names_leaders: bool = True
 
     def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
         """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
         nodes = among or self.nodes
+        if not (self.names_leaders or self.sources) and isinstance(
+            target, Leader | Follower | ChainRole
+        ):
+            target = AnyNode()
         if isinstance(target, Role):
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:

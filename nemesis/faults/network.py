@@ -14,7 +14,7 @@ from typing import ClassVar, Final, TypeAlias
 from msgspec.structs import asdict
 
 from hearsay.base.errors import WrongField
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Evidence, Link, together
 from hearsay.nemesis.faults.base import LinkFault, Scene
@@ -31,8 +31,10 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
+    Severing,
     Slow,
     SlowClose,
+    Splitting,
     Throttled,
     describe_condition,
 )
@@ -143,7 +145,8 @@ class Halves(Partition, frozen=True, tag="partition:halves"):
         return self.in_words(f"split the cluster into halves, with the leader in the {side}")
 
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        order, note = _with_leader(_shuffled(scene), self.leader_side, scene.leader)
+        side = self.leader_side if scene.names_leaders else LeaderSide.ANY
+        order, note = _with_leader(_shuffled(scene), side, scene.leader)
         smaller, larger = partition.halves(order)
         return Resolved(smaller, note), partition.between(smaller, larger)
 
@@ -360,6 +363,29 @@ class CloseSlowly(Impair, frozen=True, tag="connections:slow-close"):
     latency_ns: Nanos
 
 
+class MessageFault(Impair, frozen=True):
+    """The base class of faults within the messages that nodes get.
+
+    Those to clients are spared: a careless client of the test would be taken for the system.
+    """
+
+    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
+        hit, links = super().aim(scene)
+        return hit, frozenset(link for link in links if link.target != CLIENTS)
+
+
+class SplitMessages(MessageFault, frozen=True, tag="connections:split"):
+    imposes = Splitting
+
+    latency_ns: Nanos = Nanos(2 * MS)
+
+
+class CutConnections(MessageFault, frozen=True, tag="connections:cut"):
+    imposes = Severing
+
+    probability: float = 0.1
+
+
 class CallFault(Impair, frozen=True):
     """The base class of faults that hit single calls; ``RpcFault`` explains the fields."""
 
@@ -445,7 +471,13 @@ AnyCallFault: TypeAlias = (
     DropRequests | DropReplies | DuplicateCalls | DelayCalls | ReorderCalls | FailCalls
 )
 ConnectionFault: TypeAlias = (
-    ResetConnections | RefuseConnections | HalfOpenConnections | LimitConnections | CloseSlowly
+    ResetConnections
+    | RefuseConnections
+    | HalfOpenConnections
+    | LimitConnections
+    | CloseSlowly
+    | SplitMessages
+    | CutConnections
 )
 NetworkFault: TypeAlias = (
     PartitionFault
@@ -463,6 +495,7 @@ _DEGRADED: Final[Mapping[type, str]] = {
     Flapping: "partition:flapping",
     Throttled: "slow:throttle",
     Lossy: "lossy",
+    Severing: "connections:cut",
 }
 
 

@@ -101,6 +101,27 @@ class Crowded(Struct, frozen=True, tag_field="condition", tag="limit"):
         _above_0("connections_max", self.connections_max)
 
 
+class Splitting(Struct, frozen=True, tag_field="condition", tag="split"):
+    """A link that delivers what was sent in one piece in several, ``latency_ns`` apart."""
+
+    latency_ns: Nanos
+
+    def __post_init__(self) -> None:
+        _above_0("latency_ns", self.latency_ns)
+
+
+class Severing(Struct, frozen=True, tag_field="condition", tag="sever"):
+    """A link that, with this ``probability``, delivers only the beginning of what was sent.
+
+    The target then sees the connection closed, and the source sees it reset.
+    """
+
+    probability: float
+
+    def __post_init__(self) -> None:
+        _probability("probability", self.probability)
+
+
 class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
     """A link that is cut and restored again and again.
 
@@ -182,8 +203,19 @@ class RpcFault(Struct, frozen=True, tag_field="condition", tag="calls"):
 
 CallCondition: TypeAlias = Lossy | RpcFault
 """The conditions that act on single RPCs.  They need a proxy that parses the traffic."""
+ByteCondition: TypeAlias = Splitting | Severing
+"""The conditions that act within a message, which only real connections can have."""
 Condition: TypeAlias = (
-    Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
+    Cut
+    | Refusing
+    | Slow
+    | Throttled
+    | HalfOpen
+    | SlowClose
+    | Crowded
+    | Flapping
+    | CallCondition
+    | ByteCondition
 )
 
 
@@ -206,6 +238,10 @@ def describe_condition(condition: Condition) -> str:
             return f"disconnects are noticed {latency_ns / 1e6:g} ms late"
         case Crowded(connections_max=most):
             return f"at most {most} connection{'s' * (most != 1)}"
+        case Splitting(latency_ns=latency_ns):
+            return f"messages arrive in pieces, {latency_ns / 1e6:g} ms apart"
+        case Severing(probability=probability):
+            return f"connections end in the middle of {probability:.0%} of the messages"
         case Flapping(period_ns=period_ns, turns=turns):
             return f"cut for {period_ns / 1e6:g} ms out of every {turns * period_ns / 1e6:g} ms"
         case Lossy(loss=loss, duplication=twice, straggling=late):
@@ -376,6 +412,8 @@ _SAID: Final = (
     ("bytes_dropped", "dropped", "byte"),
     ("connections_unheard", "ignored", "connection"),
     ("bytes_delayed", "delayed", "byte"),
+    ("messages_split", "split", "message"),
+    ("messages_severed", "cut short", "message"),
     ("ends_delayed", "delayed the closing of", "connection"),
     ("connections_deserted", "closed one side of", "connection"),
     ("connections_refused", "refused", "connection"),
@@ -448,6 +486,10 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
             return "connections_deserted", "dropped", "broken"
         case SlowClose():
             return "ends_delayed", "late ends"
+        case Splitting():
+            return ("messages_split",)
+        case Severing():
+            return ("messages_severed",)
         case Lossy():
             return (
                 *("requests_dropped", "requests_repeated", "requests_delayed"),

@@ -27,8 +27,10 @@ from hearsay.nemesis.links.conditions import (
     Lossy,
     Refusing,
     RpcFault,
+    Severing,
     Slow,
     SlowClose,
+    Splitting,
     Throttled,
     drawn_latency,
     evidence_of,
@@ -203,6 +205,7 @@ READ_MAX: Final = 128 * 1024
 _PIECES_PER_S: Final = 50
 """A throttled link passes data in pieces, sized so that this many pass per second."""
 _PIECE_MIN: Final = 512
+_SPLITS_MAX: Final = 6
 
 
 class LinkCounts(Struct):
@@ -212,6 +215,8 @@ class LinkCounts(Struct):
         bytes_passed: Bytes written to the target's socket.
         bytes_dropped: Bytes that were lost in a cut, or sent on a half-open connection.
         bytes_delayed: Bytes delayed by latency or a rate limit, even if they were dropped later.
+        messages_split, messages_severed: Reads or segments that were delivered in pieces, or in
+            part.
         ends_delayed: Connection closes that were delivered late.
         connections_opened: Connections accepted from the link's source.
         connections_refused: New connections that the proxy reset at once.
@@ -237,6 +242,8 @@ class LinkCounts(Struct):
     bytes_passed: int = 0
     bytes_dropped: int = 0
     bytes_delayed: int = 0
+    messages_split: int = 0
+    messages_severed: int = 0
     ends_delayed: int = 0
     connections_opened: int = 0
     connections_refused: int = 0
@@ -271,13 +278,14 @@ class Gate:
     connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
     to B, and none from B to A.
 
-    ``is_plain`` is true if the link is not cut, slow or throttled. ``heard_at`` is the event loop's
+    ``is_plain`` is true if the link passes bytes as they come. ``heard_at`` is the event loop's
     time at which A last sent anything while the link was plain.
     """
 
     __slots__ = (
         "_conditions",
         "_free_at",
+        "_severing",
         "_slow",
         "buffer_max",
         "bytes_per_s",
@@ -292,6 +300,7 @@ class Gate:
         "link",
         "piece_max",
         "slow_close_s",
+        "split_s",
     )
 
     def __init__(self, link: Link, rng: random.Random) -> None:
@@ -318,7 +327,7 @@ class Gate:
     def _set(self) -> None:
         self.cut = self.half_open = False
         self._slow: tuple[Slow, ...] = ()
-        self.slow_close_s = 0.0
+        self.slow_close_s = self.split_s = self._severing = 0.0
         self.bytes_per_s = 0
         self.connections_max: int | None = None
         self.calls: tuple[Lossy | RpcFault, ...] = ()
@@ -339,6 +348,10 @@ class Gate:
                     self.half_open = True
                 case SlowClose(latency_ns=latency_ns):
                     self.slow_close_s += latency_ns / 1e9
+                case Splitting(latency_ns=latency_ns):
+                    self.split_s = max(self.split_s, latency_ns / 1e9)
+                case Severing(probability=probability):
+                    self._severing = max(self._severing, probability)
                 case Lossy() | RpcFault():
                     self.calls += (condition,)
                 case Flapping():
@@ -352,7 +365,29 @@ class Gate:
         if self.bytes_per_s:
             self.piece_max = max(_PIECE_MIN, min(READ_MAX, self.bytes_per_s // _PIECES_PER_S))
             self.buffer_max = max(_PIECE_MIN, min(BUFFER_MAX, self.bytes_per_s))
-        self.is_plain = not (self.cut or self._slow or self.bytes_per_s)
+        self.is_plain = not (
+            self.cut or self._slow or self.bytes_per_s or self.split_s or self._severing
+        )
+
+    def pieces(self, count: int) -> list[int]:
+        """Return where each piece of a message of ``count`` bytes ends.
+
+        If the last ends before the message does, the connection must end there.
+        """
+        if count < 2:
+            return [count]
+        if self._severing and self.draw() < self._severing:
+            self.counts.messages_severed += 1
+            return [self._place_in(count)]
+        if not self.split_s:
+            return [count]
+        self.counts.messages_split += 1
+        splits = 1 + int(_SPLITS_MAX * self.draw() ** 2)
+        return sorted({count, *(self._place_in(count) for _ in range(splits))})
+
+    def _place_in(self, count: int) -> int:
+        """Draw a place within a message; often near its end, where the rest may still parse."""
+        return count - 1 - int((count - 1) * self.draw() ** 2)
 
     def hold_s(self, count: int, now: float) -> float:
         """Return how many seconds to hold back ``count`` bytes that arrive now."""

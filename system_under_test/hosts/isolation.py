@@ -12,6 +12,7 @@ go all mounts and interfaces.
 from __future__ import annotations
 
 import copy
+import fcntl
 import gc
 import os
 import select
@@ -252,6 +253,9 @@ _LOCAL = 2  # An attribute of an address.
 _DESTINATION, _THROUGH = 1, 4  # The attributes of a route.
 _MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST = 254, 4, 253, 1
 
+_STATE, _DORMANT = 16, b"\5"
+_FLAGS: Final = struct.Struct("16sH22x")
+_GET_FLAGS, _RUNNING = 0x8913, 0x40
 _ONE_MAC: Final = bytes.fromhex("020000000001")
 """All interfaces have this address and do without ARP, so any of them accepts any frame."""
 
@@ -262,11 +266,20 @@ def add_cable(name: str, far_name: str, far_namespace: int) -> None:
     there = _attribute(_NAMESPACE, struct.pack("=I", far_namespace))
     peer = _attribute(_PEER, _link(far_name, _NO_ARP) + mac + there)
     veth = _attribute(_KIND_AND_DATA, _attribute(_KIND, b"veth") + _attribute(_DATA, peer))
-    _request(_NEW_LINK, _link(name, _NO_ARP) + mac + veth, _CREATE)
+    dormant = _attribute(_STATE, _DORMANT)  # In an unknown state it would count as running.
+    _request(_NEW_LINK, _link(name, _NO_ARP) + mac + dormant + veth, _CREATE)
 
 
 def bring_up(name: str) -> None:
     _request(_NEW_LINK, _link(name, _UP))
+
+
+def await_carrier(name: str) -> None:
+    """Wait until an interface sends: the kernel notices in the background that its peer is up."""
+    request = _FLAGS.pack(name.encode(), 0)
+    with socket.socket() as any_socket:
+        while not _FLAGS.unpack(fcntl.ioctl(any_socket, _GET_FLAGS, request))[1] & _RUNNING:
+            os.sched_yield()
 
 
 def add_address(name: str, address: str, prefix_bits: int) -> None:

@@ -134,6 +134,7 @@ class _Member:
     process: ChildProcess | None = None
     first_command: Command | None = None
     start: asyncio.Task[None] | None = None
+    has_died: bool = False
 
     @property
     def running(self) -> bool:
@@ -228,10 +229,10 @@ class Nodes:
                 await self.guarded.start(member.node)
 
     async def close(self) -> None:
-        """End all processes that Hearsay has started, and remove the traces that stayed empty."""
+        """Kill all processes that Hearsay has started, and remove the traces that stayed empty."""
         members = self._members.values()
         try:
-            await all_of(each.process.terminate() for each in members if each.process is not None)
+            await all_of(each.process.kill() for each in members if each.process is not None)
         finally:
             for member in members:
                 with suppress(OSError):
@@ -259,6 +260,10 @@ class Nodes:
 
     def is_up(self, node: NodeId) -> bool:
         return self.runs(node) or node in self.starting()
+
+    def dead_for_good(self) -> Collection[NodeId]:
+        """Return the nodes that have died by themselves, and have not been started since."""
+        return [NodeId(name) for name, it in self._members.items() if it.has_died]
 
     def starting(self) -> Collection[NodeId]:
         return [
@@ -503,6 +508,7 @@ class Nodes:
                 if others := failure.ports - set(at.ports.values()):
                     problem += f"; it listens on port {min(others)}, but must use node.port()"
             if self.on_death is not None:
+                self._members[node].has_died = True
                 cause = f"did not start again: {problem}"
                 self.on_death(node, cause, lines, failure.exit_status)
             raise self._failure(node, problem, lines) from failure
@@ -515,6 +521,7 @@ class Nodes:
             self._polling.end(node)
             if member.process is not None:
                 await member.process.ended()  # Its last exit is judged by what it had suffered.
+            member.has_died = False
             before, member.node = member.node, replace(member.node, starts=member.node.starts + 1)
             note_restart(before)
             if member.process is None:
@@ -579,6 +586,7 @@ class Nodes:
         elif self.is_by_design(death):
             self.restart(node)
         else:
+            self._members[node].has_died = True
             self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
 
     def is_by_design(self, death: Death) -> bool:

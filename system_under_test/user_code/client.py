@@ -51,6 +51,11 @@ class OperationClient(Protocol):
     def asked(self) -> str:
         """Return the last node contacted for the latest call; "" before the first call."""
 
+    @property
+    def connecting(self) -> bool:
+        """Return whether the latest call is known to be waiting for its connection."""
+        return False
+
     def send(self, call: Call, done: Done) -> None:
         """Send ``call`` to the system; ``done`` is called later, unless it is abandoned.
 
@@ -99,7 +104,6 @@ class GuardedClient(OperationClient):
 
     @property
     def connecting(self) -> bool:
-        """Return whether the last call has got no further than waiting for the connection."""
         return self._connecting is not None
 
     @property
@@ -257,6 +261,10 @@ class RoutedClient(OperationClient):
     def asked(self) -> str:
         """Return the node that the latest call went to; "" before the first."""
         return self._clients[self._chosen].asked if self._chosen else ""
+
+    @property
+    def connecting(self) -> bool:
+        return bool(self._chosen) and self._clients[self._chosen].connecting
 
     def send(self, call: Call, done: Done) -> None:
         """Make ``call`` to one node.

@@ -57,7 +57,7 @@ def test_a_run_of_which_nobody_can_tell_has_proven_nothing() -> None:
         assert verdict.detail.endswith("fault 0 (kill the leader): effect unknown")
 
 
-def test_a_fault_that_nobody_speaks_of_never_began() -> None:
+def test_a_run_that_reaches_none_of_its_faults_proves_nothing() -> None:
     verdict = check_faults([Opened(faults=(KILL,) * 5), *[Note(time=Nanos(0), text=BEGAN)]])
     assert isinstance(verdict, Inconclusive)
-    assert verdict.detail.endswith("fault 2 (kill the leader) never began; and 2 more")
+    assert verdict.detail.endswith("none came due")

@@ -66,7 +66,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     f"{LAB}.cluster.calls": {SYSTEM, PROTOS, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
-    | {"rich", "typer"},
+    | {"rich", "typer", "tests"},
 }
 
 PURE_STANDARD_LIBRARY = {

@@ -262,9 +262,8 @@ class Screen:
         self._conductor, self._printed_at = conductor, conductor.seconds
         before, limit = conductor.findings.ran, conductor.spec.budget.seconds
         self._counts.update(ran.verdict for ran in before.values())
-        size = (
-            format_count(len(conductor.tasks), "run") if limit is None else f"up to {_clock(limit)}"
-        )
+        count = sum(not task.is_probe for task in conductor.tasks)
+        size = format_count(count, "run") if limit is None else f"up to {_clock(limit)}"
         seeds = "" if seed is None else f", from seed {seed}"
         goes_on = (
             f"; {format_count(len(before), 'run')} made before the interruption" if before else ""
@@ -281,6 +280,7 @@ class Screen:
     def refresh(self) -> None:
         """Show the progress by time, or by runs if there is no time limit."""
         assert self._conductor is not None
+        self._conductor.check_time()
         seconds, limit = self._conductor.seconds, self._conductor.spec.budget.seconds
         if limit is None:
             done, total = float(self._done), float(self._total)
@@ -346,6 +346,9 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
         if values:
             yield f"{title}:"
             yield from (f"    {name}: {', '.join(some)}" for name, some in values.items())
+    if coverage.dropped:
+        yield "dropped, since the system does not start:"
+        yield from (f"    {value}: {why}" for value, why in coverage.dropped.items())
     if coverage.left_out:
         yield "never tried:"
         yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())

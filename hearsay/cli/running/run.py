@@ -248,6 +248,6 @@ def replay_live(
     """Make a new run with the calls and faults of ``first``, and with its ``machine`` if any."""
     record = first.read_record()
     options = replace(record.options, system=record.system_place or record.options.system)
-    schedule = fitting_schedule(first, options)
+    schedule = machine.plan if machine else fitting_schedule(first, options)
     watcher = TerminalWatcher(Terminal())
     return make_run(RunStore(store), options, watcher, schedule=schedule, original=machine)

@@ -16,7 +16,15 @@ import msgspec
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.cluster.messages import MessageWriter
-from hearsay.nemesis.links.conditions import Crowded, HalfOpen, Refusing, RpcFault, SlowClose
+from hearsay.nemesis.links.conditions import (
+    Crowded,
+    HalfOpen,
+    Refusing,
+    RpcFault,
+    Severing,
+    SlowClose,
+    Splitting,
+)
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.system_under_test.maelstrom import MaelstromNetwork
@@ -196,7 +204,7 @@ class Station:
 # --------------------------------------------------------------------------------------
 # The ``Network`` of nodes that speak Maelstrom's protocol: a router, and a station for each.
 
-NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault)
+NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault, Splitting, Severing)
 NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
 
 

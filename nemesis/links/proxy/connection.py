@@ -21,6 +21,7 @@ import struct
 from collections import deque
 from collections.abc import Callable
 from enum import Enum
+from itertools import pairwise
 from typing import Final, TypeAlias
 
 from hearsay.nemesis.links.layer import READ_MAX, Gate
@@ -134,14 +135,22 @@ class _Pipe:
             return
         if self._sink.closed:
             return  # Drop the data; the source will be told that the sink has closed.
-        hold_s = 0.0 if gate.is_plain else gate.hold_s(len(data), self._loop.time())
-        if hold_s:
-            gate.counts.bytes_delayed += len(data)
-        elif not self._held and self._sink.ready:
+        if gate.is_plain:
+            self._pass_on(data, 0.0)
+            return
+        hold_s, ends = gate.hold_s(len(data), self._loop.time()), gate.pieces(len(data))
+        gate.counts.bytes_delayed += len(data) if hold_s else 0
+        for number, (start, end) in enumerate(pairwise((0, *ends))):
+            self._pass_on(data[start:end], hold_s + number * gate.split_s)
+        if ends[-1] < len(data):
+            self._connection.damaged = True
+            self._connection.lose(self._source, _Ending.CLOSED)
+
+    def _pass_on(self, data: memoryview, hold_s: float) -> None:
+        if not (hold_s or self._held or self._sink.closed) and self._sink.ready:
             data = data[self._send(data) :]
-            if not data or self._sink.closed:
-                return
-        self._hold(hold_s, memoryview(bytes(data)))
+        if data and not self._sink.closed:
+            self._hold(hold_s, memoryview(bytes(data)))
 
     def _send(self, data: memoryview) -> int:
         """Write ``data`` to the sink socket, and return how many bytes it took.
@@ -401,15 +410,15 @@ class Connection:
 
     # --- closing ---------------------------------------------------------------------
 
-    def lose(self, end: Endpoint) -> None:
-        """Close one of the two sockets after a reset or refusal; reset the other if possible."""
+    def lose(self, end: Endpoint, ending: _Ending = _Ending.RESET) -> None:
+        """Reset one of the two sockets, and tell the other of this ``ending`` if possible."""
         end.abort()
         outgoing, incoming = (
             (self.forward, self.backward) if end is self._near else (self.backward, self.forward)
         )
         incoming.forget()
         incoming.watch()
-        outgoing.end(_Ending.RESET)
+        outgoing.end(ending)
         if self._near.closed and self._far.closed:
             self._end()
 

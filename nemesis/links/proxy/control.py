@@ -19,8 +19,10 @@ from hearsay.nemesis.links.conditions import (
     Lossy,
     Refusing,
     RpcFault,
+    Severing,
     Slow,
     SlowClose,
+    Splitting,
     Throttled,
 )
 from hearsay.nemesis.links.layer import Gate, LinkLayer
@@ -180,7 +182,7 @@ class ProxyLayer(LinkLayer):
                 for (link, _), proxy in self._proxies.items():
                     if link in opened:
                         proxy.tell_calls_apart()
-            case Slow() | Throttled() | SlowClose() | Flapping():
+            case Slow() | Throttled() | SlowClose() | Flapping() | Splitting() | Severing():
                 pass
             case _:
                 assert_never(condition)

@@ -92,6 +92,8 @@ class Hosts:
             port = Port(address, tap(cable))
         with on(host):
             isolation.bring_up(_INTERFACE)
+            with on(self._hosts[HARNESS]):
+                isolation.await_carrier(cable)
             isolation.add_address(_INTERFACE, address, SUBNET.prefixlen)
             isolation.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
         return port

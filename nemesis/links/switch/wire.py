@@ -234,17 +234,29 @@ class Wire:
         # One frame of 64 KiB would block a narrow link for long, and a late FIN its own data.
         is_long = gate.bytes_per_s and packet.length > gate.piece_max
         is_last = gate.slow_close_s and packet.length and packet.flags & FIN
-        for piece in split(packet) if is_long or is_last else (packet,):
-            self._hold(piece, now)
+        ends = gate.pieces(packet.length)
+        if packet.ports is not None and ends[-1] < packet.length:
+            for piece in split(packet._replace(flags=packet.flags | FIN), ends):
+                self._hold(piece, now)
+            self.abort(packet.ports)
+            self.back.streams.pop(packet.ports[::-1], None)
+            _remember(self.back.broken, packet.ports[::-1], False, STREAMS_MAX)
+        elif len(ends) > 1:
+            for number, piece in enumerate(split(packet, ends)):
+                self._hold(piece, now, min(number, len(ends)) * gate.split_s)
+        else:
+            for piece in split(packet) if is_long or is_last else (packet,):
+                self._hold(piece, now)
         self.release(now)
 
-    def _hold(self, packet: Packet, now: float) -> None:
+    def _hold(self, packet: Packet, now: float, later_s: float = 0.0) -> None:
         gate = self.gate
         fate = fate_of_request(gate.calls, "", gate.draw) if gate.calls else UNHARMED
         if fate.lost or self.held_bytes >= (gate.buffer_max if gate.bytes_per_s else HELD_MAX):
             gate.counts.packets_dropped += 1
             return
-        due = max(now + gate.hold_s(packet.size, now), self._last_due.get(packet.ports, now))
+        due = now + later_s + gate.hold_s(packet.size, now)
+        due = max(due, self._last_due.get(packet.ports, now))
         self._last_due[packet.ports] = due
         due += fate.late_ns / 1e9
         gate.counts.packets_delayed += due > now
@@ -439,14 +451,17 @@ def unreachable_for(datagram: Packet) -> bytes:
     return _forge(datagram, ICMP, b"\3\3" + bytes(6) + quoted, is_answer=True)
 
 
-def split(segment: Packet) -> Iterator[Packet]:
-    """Yield the data of ``segment`` in segments of ``PIECE_MAX`` bytes, then any FIN by itself."""
-    data_at = len(segment.frame) - segment.length
+def split(segment: Packet, ends: Sequence[int] = ()) -> Iterator[Packet]:
+    """Yield the data of ``segment`` in segments of ``PIECE_MAX`` bytes, then any FIN by itself.
+
+    With ``ends``, the data is also split at each of these offsets, and stops at the last.
+    """
+    data_at, length = len(segment.frame) - segment.length, ends[-1] if ends else segment.length
     header = bytearray(segment.frame[_transport_at(segment) : data_at])
     header[16:18] = bytes(2)
-    starts = [*range(0, segment.length, PIECE_MAX), *[segment.length] * (segment.flags & FIN)]
-    for start in starts:
-        data = segment.frame[data_at + start : data_at + start + PIECE_MAX]
+    borders = sorted({*range(0, length, PIECE_MAX), *ends, length})
+    for start, end in itertools.pairwise([*borders, *[length] * (segment.flags & FIN)]):
+        data = segment.frame[data_at + start : data_at + end]
         sequence = (segment.sequence + start) % _SEQUENCES
         flags = segment.flags & ~FIN if data else segment.flags
         header[4:8], header[13] = sequence.to_bytes(4), flags

@@ -20,8 +20,10 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
+    Severing,
     Slow,
     SlowClose,
+    Splitting,
     Throttled,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -265,6 +267,8 @@ class Route:
                     self.extra, self.extra_jitter = condition.latency_ns, condition.jitter_ns
                 case Flapping():
                     pass  # The network imposes and lifts cuts in turn.
+                case Splitting() | Severing():
+                    pass  # The catalogue refuses them.
                 case _:
                     plain = False
                     _add(impairment, condition, before, connected)

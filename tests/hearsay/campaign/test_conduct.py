@@ -169,7 +169,7 @@ def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
 def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
     system = ROOT / "docs" / "store" / "system.py"
     matrix = f'world = "live"\nsystem = "{system}"\nrandomize = true\nseeds = "1..9"'
-    file.write_text(f"[budget]\nseconds = 5\n[[matrix]]\n{matrix}")
+    file.write_text(f"[budget]\nseconds = 1\n[[matrix]]\n{matrix}")
     directory, record = opened(file)
     workers = PretendingWorkers()
     with directory:

@@ -60,7 +60,7 @@ def system_in(folder: Path, more: str = "") -> str:
 
 def random_tasks(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
     spec, _ = spec_for({"system": system, "seed": 7, **typed}, runs)
-    return tasks_of(spec, 0, choices_of(spec))
+    return tuple(task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe)
 
 
 def values(tasks: Iterable[Task], field: str) -> set[Any]:
@@ -86,18 +86,18 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
     assert any("weak" in task.given.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
     assert kinds(tasks).isdisjoint({"damage", "crash:torn", "lossy", "membership"})
-    for task in tasks:
+    spec, _ = spec_for({"system": system_in(tmp_path), "seed": 7}, 50)
+    for task in tasks_of(spec, 0, choices_of(spec)):
         check_task(task)
 
 
 def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
     system, file = system_in(tmp_path, PLAIN), tmp_path / "nightly.toml"
-    file.write_text(
-        f'[[matrix]]\nworld = "live"\nrandomize = true\nsystem = "{system}"\nseeds = "7..46"'
-    )
+    matrix = f'world = "live"\nrandomize = true\nsystem = "{system}"\nseeds = "7..46"'
+    file.write_text(f"[budget]\nseconds = 40\n[[matrix]]\n{matrix}")
     spec, _ = read_spec(file)
     tasks = random_tasks(system)
-    assert tasks_of(spec, 0, choices_of(spec)) == tasks
+    assert tasks_of(spec, 0, choices_of(spec))[: len(tasks)] == tasks
     others = random_tasks(system, seed=8)
     assert [task.sampled for task in others] != [task.sampled for task in tasks]
 

@@ -68,6 +68,9 @@ class Unkillable(FakeSystem):
     async def kill(self, *nodes: NodeId) -> None:
         raise ProcessFailed(f"{nodes[0]} is not running")
 
+    def dead_for_good(self) -> list[NodeId]:
+        return []
+
     def acknowledged(self, node: NodeId, sent_ns: int) -> None:
         pass
 

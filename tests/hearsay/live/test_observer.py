@@ -36,12 +36,15 @@ async def test_only_changes_are_recorded_and_a_failing_leader_is_no_mistake(tmp_
     system, path, now = Greeting(), tmp_path / "seen", Nanos(7)
     async with LiveSystem(system, 1, tmp_path / "nodes", random.Random(1)) as running:
         observer = Observer(running, path, lambda: now)
-        for step in (observer.look, observer.ask) * 2:
-            await step()
+        told: list[str] = []
+        for _ in range(2):
+            await observer.look()
+            await observer.ask(told.append)
         await running.nodes.kill(NodeId("n0"))
         system.leads = "nobody"
         await observer.look()
-        await observer.ask()
+        await observer.ask(told.append)
+        assert told == ["n0", "n0", ""]
         assert running.guarded.wrong is None
     assert read_observations(path) == [
         *(Up(now, "n0"), LogSize(now, "n0", len("hello\n")), Leading(now, "n0")),

@@ -7,9 +7,10 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.base.names import Nanos
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, InvariantScope, Verdict
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import Note, Opened
 from hearsay.histories.notation import parse_history
 from hearsay.report.text import explanation_lines, failure_lines, fault_lines, verdict_lines
 from tests.checker.verdicts import valid
@@ -76,8 +77,9 @@ def test_a_screen_has_the_line_that_names_the_error(
 
 
 def test_faults_without_effect_are_named_and_the_others_counted() -> None:
-    first, *_, last = fault_lines([Opened(faults=("kill n0",) * 12)])
-    assert first == "  fault 0 (kill n0) never began"
+    missed = (Note(time=Nanos(0), text="was left out", fault=number) for number in range(12))
+    first, *_, last = fault_lines([Opened(faults=("kill n0",) * 20), *missed])
+    assert first == "  fault 0 (kill n0) was left out"
     assert last == "  ... and 2 more faults had no effect"
 
 

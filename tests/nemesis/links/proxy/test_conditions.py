@@ -22,8 +22,10 @@ from hearsay.nemesis.links.conditions import (
     Flapping,
     HalfOpen,
     Refusing,
+    Severing,
     Slow,
     SlowClose,
+    Splitting,
     Throttled,
 )
 from hearsay.nemesis.links.proxy.control import MAIN
@@ -114,6 +116,32 @@ async def test_a_narrow_link_passes_so_many_bytes_a_second_of_all_connections(
         in (await cluster.layer.lift([AB], Throttled(1_000_000))).words
     )
     await passes(*pairs[0])
+
+
+async def test_a_splitting_link_delivers_a_beginning_first_and_then_all(cluster: Cluster) -> None:
+    near, far = await cluster.connect("a", "b")
+    await cluster.layer.impose([AB], Splitting(HOUR))
+    near.send(b"one message")
+    await far.until(lambda peer: bool(peer.received))
+    assert len(far.received) < len(b"one message")
+    assert (await cluster.layer.lift([AB], Splitting(HOUR))).words == "split 1 message on 1 link"
+    await far.hears(b"one message")
+
+
+@pytest.mark.parametrize("link", [AB, BA])
+async def test_a_severing_link_ends_a_connection_within_a_message(
+    cluster: Cluster, link: Link
+) -> None:
+    ends = await cluster.connect("a", "b")
+    sender, receiver = ends if link == AB else ends[::-1]
+    await cluster.layer.impose([link], Severing(1))
+    sender.send(b"one message")
+    await sender.is_reset()
+    await receiver.until(lambda peer: peer.ended)
+    assert receiver.received
+    assert b"one messag".startswith(receiver.received)
+    assert (await cluster.layer.lift([link], Severing(1))).effect
+    await works(cluster, "a", "b")
 
 
 async def test_a_narrow_link_does_not_let_much_in_either(cluster: Cluster) -> None:

@@ -12,7 +12,15 @@ import pytest
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.nemesis.conditions import Link
-from hearsay.nemesis.links.conditions import Cut, HalfOpen, Refusing, SlowClose, Throttled
+from hearsay.nemesis.links.conditions import (
+    Cut,
+    HalfOpen,
+    Refusing,
+    Severing,
+    SlowClose,
+    Splitting,
+    Throttled,
+)
 from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
 from hearsay.system_under_test.hosts.host import on, run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import isolated
@@ -64,6 +72,28 @@ async def large_frames_and_their_pieces_arrive(lan: Lan) -> None:
     await lan.carry(near, far, 1_000_000)
     await lan.switch.impose(AB, Throttled(1_000_000))
     await lan.carry(near, far, 60_001)
+
+
+async def split_messages_arrive_in_pieces_but_whole(lan: Lan) -> None:
+    near, far = await lan.connect()
+    await lan.switch.impose(AB, slowly := Splitting(Nanos(3600 * SECOND)))
+    near.send(b"one message")
+    assert len(got := await lan.loop.sock_recv(far, 100)) < len(b"one message")
+    await lan.switch.lift(AB, slowly)
+    while got != b"one message":
+        got += await lan.loop.sock_recv(far, 100)
+    await lan.switch.impose(AB, Splitting(Nanos(1000)))
+    await lan.carry(near, far, 300_000)
+
+
+async def a_severed_connection_ends_within_a_message(lan: Lan) -> None:
+    near, far = await lan.connect()
+    await lan.switch.impose(AB, Severing(1))
+    near.send(b"one message")
+    await lan.is_reset(near)
+    assert (got := await lan.loop.sock_recv(far, 100))
+    assert b"one messag".startswith(got)
+    assert await lan.loop.sock_recv(far, 100) == b""
 
 
 async def a_refusal_is_seen_in_tcp_and_udp(lan: Lan) -> None:
@@ -131,6 +161,8 @@ async def fragmented_broadcasts_and_multicasts_obey_a_cut(lan: Lan) -> None:
     "story",
     [
         large_frames_and_their_pieces_arrive,
+        split_messages_arrive_in_pieces_but_whole,
+        a_severed_connection_ends_within_a_message,
         a_refusal_is_seen_in_tcp_and_udp,
         a_reset_reaches_both_ends_of_a_used_connection,
         a_half_open_connection_is_reset_at_its_source_afterwards,

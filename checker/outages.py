@@ -1,0 +1,198 @@
+"""Count what the faults of a run did to the service, and find its stalls.
+
+A *stall* is a period in which no call succeeded, although a majority of the nodes was healthy and
+connected, and was asked.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+from msgspec import UNSET, Struct
+
+from hearsay.checker.answers import STRIKING_NS
+from hearsay.checker.availability import SOURCE, spans_of
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
+from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
+from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.quantities import by_number, format_count, join_names, seconds
+
+STALLS: Final = "stalls"
+"""The name of the verdict on stalls."""
+STALL_MIN_NS: Final = 500_000_000
+"""Shorter stalls are not looked for."""
+
+_RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """From ``began`` to ``ended`` no call succeeded; ``calls`` went to the healthy ``nodes``."""
+
+    began: int
+    ended: int
+    nodes: tuple[str, ...]
+    calls: int
+
+    @property
+    def length(self) -> int:
+        return self.ended - self.began
+
+
+class Impact(Struct, frozen=True, kw_only=True):
+    """What the faults of one live run did, or those of many.
+
+    Attributes:
+        faults: Those that were not in vain.
+        failovers: The changes of the leader under a fault, before it ended.
+        restarts: The times that a fault ended the process of a node.
+        served_during, served_between: The calls that succeeded while a fault was active, and
+            between the first and the last fault while none was.
+        deposing: The kinds of the faults that stopped the leader or cut it off.
+        failed_over: The kinds of the faults under which the leader changed.
+        stall_ns: The longest stall.
+    """
+
+    faults: int = 0
+    failovers: int = 0
+    restarts: int = 0
+    served_during: int = 0
+    served_between: int = 0
+    deposing: frozenset[str] = frozenset()
+    failed_over: frozenset[str] = frozenset()
+    stall_ns: int = 0
+
+    def __add__(self, other: Impact) -> Impact:
+        return Impact(
+            faults=self.faults + other.faults,
+            failovers=self.failovers + other.failovers,
+            restarts=self.restarts + other.restarts,
+            served_during=self.served_during + other.served_during,
+            served_between=self.served_between + other.served_between,
+            deposing=self.deposing | other.deposing,
+            failed_over=self.failed_over | other.failed_over,
+            stall_ns=max(self.stall_ns, other.stall_ns),
+        )
+
+    def __str__(self) -> str:
+        has_leader = self.deposing or self.failovers
+        return (
+            f"{format_count(self.faults, 'fault')}, "
+            + (f"{format_count(self.failovers, 'failover')}, " if has_leader else "")
+            + f"{format_count(self.restarts, 'restart')}; {self.served_during:,} calls served"
+            f" during faults and {self.served_between:,} between"
+            + (f"; longest stall {self.stall_ns / 1e9:.1f} s" if self.stall_ns else "")
+        )
+
+
+def impact_of(
+    events: Sequence[Event], history: History, nodes: Sequence[str], stalls: Iterable[Stall]
+) -> Impact:
+    """Return what the faults did in the live run with this journal."""
+    windows = history.effective_faults
+    counted = {window.number for window in windows}
+    began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
+    ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
+    failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
+    answers, during, covered = _answers(history), 0, 0
+    for window in sorted(windows, key=lambda it: it.began):
+        first = max(covered, bisect_left(answers, window.began))
+        covered = max(first, bisect_right(answers, window.ended))
+        during += covered - first
+    before = bisect_left(answers, min((it.began for it in windows), default=0))
+    return Impact(
+        faults=len(windows),
+        failovers=len(failovers),
+        restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
+        served_during=during,
+        served_between=covered - before - during,
+        deposing=frozenset(it.kind for it in began.values() if deposes(it, nodes)),
+        failed_over=frozenset(failovers),
+        stall_ns=max((it.length for it in stalls), default=0),
+    )
+
+
+def without_failover(kinds: Iterable[str]) -> str:
+    """Return the warning that faults of these kinds hit the leader, but no other took over."""
+    return f"faults on the leader never caused a failover ({', '.join(sorted(kinds))})"
+
+
+def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
+    """Yield the stalls in the main phase of a live run, as far as its calls prove them.
+
+    A call without an answer proves only that its beginning was in a stall: it may have been lost,
+    while a later one would have been served.
+    """
+    marks = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
+    start, end, *_ = (*marks, FOREVER, FOREVER)
+    answers = [start, *(it for it in _answers(history) if start < it < end), end]
+    silences = [(a, b) for a, b in pairwise(answers) if b - a > STALL_MIN_NS]
+    for since, until, healthy in _healthy_periods(events, frozenset(nodes)):
+        for first, last in ((max(a, since), min(b, until)) for a, b in silences):
+            if last - first <= STALL_MIN_NS:
+                continue
+            asked = (op for op in history.ops if op.invoked < last and op.node in healthy)
+            calls = [op for op in asked if _proves(op) > first]
+            began = max(first, min((op.invoked for op in calls), default=last))
+            ended = min(last, max(map(_proves, calls), default=first))
+            if ended - began > STALL_MIN_NS:
+                yield Stall(began, ended, tuple(sorted(healthy, key=by_number)), len(calls))
+
+
+def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
+    """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
+    found = [
+        Anomaly(
+            "stall",
+            f"no call succeeded for {stall.length / 1e9:.1f} s from {seconds(stall.began)} on,"
+            f" although {join_names(stall.nodes)} were healthy and connected, and got"
+            f" {format_count(stall.calls, 'call')}",
+            source=SOURCE,
+            rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
+            details=tuple(
+                f"{it.kind} of {join_names(it.nodes)}, {seconds(it.began)} to {seconds(it.ended)}"
+                for it in history.faults
+                if it.began <= stall.ended and it.ended >= stall.began - stall.length
+            ),
+            nodes=stall.nodes,
+            since=stall.began,
+            at=stall.ended,
+        )
+        for stall in stalls
+        if stall.length > stall_max_s * 1e9
+    ]
+    observed = Observations(used=len(history.ops), what="operations")
+    return conclude(found, observed, f"no stall was longer than {stall_max_s:g} s")
+
+
+def _answers(history: History) -> list[int]:
+    return sorted(op.completed for op in history.ops if isinstance(op.outcome, Ok))
+
+
+def _proves(op: Op) -> int:
+    """Return the latest time at which ``op`` shows that the system did not serve."""
+    if isinstance(op.outcome, Ok) and op.completed - op.invoked <= STALL_MIN_NS:
+        return 0
+    return op.invoked if isinstance(op.outcome, Indeterminate) else op.completed
+
+
+def _healthy_periods(
+    events: Sequence[Event], nodes: frozenset[str]
+) -> Iterator[tuple[int, int, frozenset[str]]]:
+    """Yield (since, until, majority); each new fault gives the system its time anew."""
+    blows = {it.time for it in events if isinstance(it, FaultBegan)}
+    since, healthy = 0, frozenset[str]()
+    for span in spans_of(events, nodes):
+        if span.since in blows or not (healthy and healthy <= span.majority):
+            if healthy:
+                yield since, span.since - STRIKING_NS, healthy
+            since, healthy = span.since, span.majority
+    if healthy:
+        yield since, FOREVER, healthy

@@ -1,0 +1,138 @@
+"""Pace faults by the system's progress: hold each step of a plan back until the system is ready.
+
+The times of a paced plan are the earliest ones.  Its steps keep their order, and each keeps at
+least its planned distance from the one before.  All times count from the start of the run.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from hearsay.base.names import SECOND
+from hearsay.driver.fault_times import FaultTime
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.cluster.fault_effects import deposes, leaves_no_majority
+from hearsay.histories.op import FOREVER
+
+CALLS_MIN: Final = 10
+"""A system serves again once this many calls have succeeded that began after the last change."""
+
+PATIENCE_MAX: Final = 12 * SECOND
+PATIENCE_MIN: Final = 4 * SECOND
+"""A step waits twice as long as the slowest failover so far took, but within these limits."""
+
+
+class Reactions:
+    """What the system has done since the nemesis last acted, and who took over under its faults.
+
+    Attributes:
+        since: When the nemesis last acted.
+        slowest: The longest time so far from a fault on the leader to serving again; else 0.
+        successors: For each fault under which the leader changed, the new leader.
+    """
+
+    def __init__(self, nodes: Sequence[str]) -> None:
+        self.since = self.slowest = 0
+        self.successors: dict[int, str] = {}
+        self.active: dict[int, FaultBegan] = {}
+        self._nodes = nodes
+        self._leader: str | None = None
+        self._first_op = self._successes = 0
+        self._failing_over = False
+
+    @property
+    def serves(self) -> bool:
+        return self._successes >= CALLS_MIN and self._leader != ""
+
+    @property
+    def is_hopeless(self) -> bool:
+        return leaves_no_majority(self.active.values(), self._nodes)
+
+    def awaits_failover(self, fault: int) -> bool:
+        began = self.active[fault]
+        is_unchanged = self._leader in ("", began.leader) and fault not in self.successors
+        return is_unchanged and deposes(began, self._nodes)
+
+    def restart(self, now: int, next_op: int) -> None:
+        self.since, self._first_op, self._successes = now, next_op, 0
+        self._failing_over = False
+
+    def succeeded(self, op: int, now: int) -> None:
+        self._successes += op >= self._first_op
+        if self._failing_over and self.serves:
+            self._failing_over, self.slowest = False, max(self.slowest, now - self.since)
+
+    def led_by(self, leader: str, next_op: int) -> None:
+        """Note who leads now; "" if nobody does.  A change counts for the likeliest fault."""
+        old = self._leader
+        if leader or old is not None:  # A system that never names a leader is not waited for.
+            self._leader = leader
+        causes = [
+            began
+            for began in self.active.values()
+            if began.leader not in (None, leader) and began.fault not in self.successors
+        ]
+        if leader not in ("", old, *(self.successors.get(it) for it in self.active)) and causes:
+            cause = max(causes, key=lambda it: (deposes(it, self._nodes), it.time))
+            self.successors[cause.fault] = leader
+            self._first_op, self._successes, self._failing_over = next_op, 0, True
+
+
+class _Step(NamedTuple):
+    planned: int
+    begins: bool
+    fault: int
+
+
+class Pacer:
+    """Says when the faults of a paced plan begin, and when those that await a reaction end."""
+
+    def __init__(
+        self, faults: Sequence[FaultTime], reactions: Reactions, *, limit: int, patience: int = 0
+    ) -> None:
+        """No fault begins that would not be over by ``limit``; ``patience`` is the least one."""
+        self._faults, self._reactions = faults, reactions
+        self._limit, self._least_patience = limit, patience
+        ends = [_Step(f.at + f.duration, False, n) for n, f in enumerate(faults) if f.holds]
+        self._steps = deque(sorted([*ends, *(_Step(f.at, True, n) for n, f in enumerate(faults))]))
+        self._delay = 0
+        self._ignored: set[str] = set()
+        """The kinds of faults that the system did not react to; it is not awaited again."""
+
+    def take(self, now: int) -> tuple[int, bool] | None:
+        """Hand out a due step as (fault, whether it begins); ask only while the nemesis is idle."""
+        while now >= self.next_time():
+            planned, begins, fault = self._steps.popleft()
+            self._delay = now - planned
+            if begins and self._fits(self._faults[fault], now):
+                return fault, True
+            if begins:
+                self._steps = deque(step for step in self._steps if not step.begins)
+            elif (began := self._reactions.active.get(fault)) is not None:
+                if not self._has_reacted(fault) and not self._reactions.is_hopeless:
+                    self._ignored.add(began.kind)
+                return fault, False
+        return None
+
+    def next_time(self) -> int:
+        """Return when the next step is due, unless the system makes progress before."""
+        if not self._steps:
+            return FOREVER
+        (planned, begins, fault), seen = self._steps[0], self._reactions
+        if begins:
+            waits = self._faults[fault].waits and not seen.serves
+        else:
+            began = seen.active.get(fault)
+            waits = bool(began and began.kind not in self._ignored and not self._has_reacted(fault))
+        if not waits or seen.is_hopeless:
+            return planned + self._delay
+        patience = min(PATIENCE_MAX, max(PATIENCE_MIN, 2 * seen.slowest or PATIENCE_MAX))
+        return max(planned + self._delay, seen.since + max(patience, self._least_patience))
+
+    def _has_reacted(self, fault: int) -> bool:
+        return self._reactions.serves and not self._reactions.awaits_failover(fault)
+
+    def _fits(self, fault: FaultTime, now: int) -> bool:
+        return now + max(fault.duration, self._reactions.slowest * fault.holds) <= self._limit

@@ -1,0 +1,140 @@
+"""Stalls count only while a majority is healthy, connected and asked; and what faults did."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.checker.outages import check_stalls, impact_of, stalls_of
+from hearsay.checker.verdict import Invalid, Valid
+from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    NodeDied,
+    Note,
+    Opened,
+)
+from hearsay.histories.history import History
+from hearsay.histories.journal import Journal
+from hearsay.histories.op import ProcessId
+from hearsay.histories.pairing import history_of
+
+NODES = ("n0", "n1", "n2")
+
+
+def at(second: float) -> Nanos:
+    return Nanos(round(second * SECOND))
+
+
+def fault(
+    kind: str, *nodes: str, cuts: str = "", span: tuple[float, float] = (2, 12), number: int = 0
+) -> list[FaultBegan | FaultEnded]:
+    links = tuple((f"n{link[0]}", f"n{link[1]}") for link in cuts.split())
+    began = FaultBegan(
+        time=at(span[0]), fault=number, kind=kind, nodes=nodes, detail="", cuts=links, leader="n0"
+    )
+    return [began, FaultEnded(time=at(span[1]), fault=number, evidence="", effect=True)]
+
+
+def journal(
+    others: Sequence[FaultBegan | FaultEnded | NodeDied | Note],
+    during: Callable[[float], tuple[str, float, Outcome] | None] = lambda _: (
+        "n1",
+        0,
+        Failed("no"),
+    ),
+) -> tuple[list[Event], History]:
+    """Make ten calls a second for 15 s; from 3 s to 9 s, ``during`` gives node, end and outcome."""
+    timed: list[FaultBegan | FaultEnded | NodeDied | Note | Invoked | Completed] = [*others]
+    timed += (Note(time=at(second), text="", topic="main-phase") for second in (0, 15))
+    calls = (
+        (s, during(s) if 3 <= s < 9 else ("n1", 0, Ok())) for s in (n / 10 for n in range(150))
+    )
+    for op, (second, (node, end, outcome)) in enumerate((s, it) for s, it in calls if it):
+        process, ended = ProcessId(op), Nanos(at(max(second, end)) + MS)
+        timed.append(Invoked(time=at(second), op=op, process=process, call=Write("k", op)))
+        timed.append(Completed(time=ended, op=op, process=process, outcome=outcome, node=node))
+    events: list[Event] = [Opened(), *sorted(timed, key=lambda it: it.time)]
+    return events, history_of(Journal(events=tuple(events), file="journal.jsonl", torn=None))
+
+
+def longest_s(events: list[Event], history: History) -> int:
+    return round(max((it.length for it in stalls_of(events, history, NODES)), default=0) / 1e9)
+
+
+@pytest.mark.parametrize(
+    ("others", "seconds"),
+    [
+        ([], 6),
+        (fault("kill", "n0"), 6),
+        (fault("pause", "n0", span=(2, 5)), 6),
+        (fault("partition:halves", "n0", cuts="01 10 02 20"), 6),
+        (fault("partition:one-way", "n0", cuts="10 20"), 6),
+        (fault("kill", "n0", "n2"), 0),
+        (fault("kill", "n0", "n2", span=(2, 7)), 2),
+        (fault("kill", "n1"), 0),  # The others were not asked.
+        (fault("partition:sieve", cuts="01 12 20"), 0),
+        (fault("partition:flapping"), 0),
+        (fault("slow", "n0"), 0),
+        (fault("my-own", "n0", span=(10, 10)), 0),  # It may have been at work for long.
+        (fault("damage:wipe", "n0", span=(1, 2)), 0),
+        ([*fault("kill", "n0", span=(2, 5)), *fault("kill", "n2", span=(6, 9), number=1)], 3),
+        ([*fault("kill", "n0"), NodeDied(time=at(1), node="n2", status="", last_lines=())], 0),
+        ([Note(time=at(8), text="", stalled_ns=5 * SECOND)], 1),
+    ],
+)
+def test_only_a_healthy_majority_can_stall(
+    others: list[FaultBegan | FaultEnded | NodeDied | Note], seconds: int
+) -> None:
+    assert longest_s(*journal(others)) == seconds
+
+
+@pytest.mark.parametrize(
+    ("during", "seconds"),
+    [
+        (lambda _: None, 0),
+        (lambda second: ("n1", 9, Ok()) if second < 3.2 else None, 6),
+        (lambda second: ("n1", 9, Indeterminate("late")) if second < 3.2 else None, 0),
+        (lambda second: ("n1", second + 1, Indeterminate("late")), 6),
+        (lambda second: ("n1", 0, Ok() if second == 5 else Failed("no")), 4),
+    ],
+)
+def test_a_stall_is_only_as_long_as_calls_prove(
+    during: Callable[[float], tuple[str, float, Outcome] | None], seconds: int
+) -> None:
+    assert longest_s(*journal([], during)) == seconds
+
+
+def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults() -> None:
+    events, history = journal(fault("kill", "n0"))
+    stalls = list(stalls_of(events, history, NODES))
+    assert isinstance(check_stalls(stalls, history, 6.5), Valid)
+    assert isinstance(verdict := check_stalls(stalls, history, 5), Invalid)
+    assert "for 5.9 s from 3.000 s on, although n1 and n2" in verdict.anomalies[0].explanation
+    assert verdict.anomalies[0].details == ("kill of n0, 2.000 s to 12.000 s",)
+
+
+def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
+    began, ended = fault("kill", "n0", span=(1, 10))
+    events, history = journal(
+        [
+            *(began, replace(ended, successor="n1")),
+            *fault("pause", "n0", span=(9, 11), number=1),
+            *fault("kill", *NODES, span=(13, 14), number=2),
+        ]
+    )
+    impact = impact_of(events, history, NODES, stalls_of(events, history, NODES))
+    assert str(impact) == (
+        "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 20 between;"
+        " longest stall 5.5 s"
+    )
+    assert impact.deposing == {"kill", "pause"}
+    assert impact.failed_over == {"kill"}
+    assert ((impact + impact).faults, (impact + impact).stall_ns) == (6, impact.stall_ns)

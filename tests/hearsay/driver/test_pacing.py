@@ -1,0 +1,164 @@
+"""Paced faults follow the progress of a system that is modelled in virtual time."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec import UNSET
+
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.driver.driver import Driver
+from hearsay.driver.effects import Effect, Inject, Undo
+from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.pacing import PATIENCE_MAX
+from hearsay.driver.planning import as_used, fault_times
+from hearsay.histories.call import Call, Failed, Outcome, Read
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.nemesis.plan import plan
+from hearsay.workloads.generators.base import Repeat, once
+from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
+
+NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
+CALL_NS = 50 * MS
+
+
+@dataclass
+class Cluster(Run):
+    """Each fault kills ``victims``, or else the leader; the next node leads ``election`` later."""
+
+    election: int = SECOND
+    victims: tuple[str, ...] = ()
+    tells_leader: bool = True
+    leader: str = "n0"
+
+    def answer(self, _: ProcessId, call: Call, __: Nanos) -> Iterable[tuple[int, Outcome]]:
+        yield CALL_NS, answer(call) if self.leader else Failed("no leader")
+
+    def lead(self, node: str) -> tuple[Effect, ...]:
+        self.leader = node
+        if self.tells_leader:
+            self.driver.record_leader(node, self.now)
+        return ()
+
+    def _confirmation(self, effect: Effect) -> Callable[[], tuple[Effect, ...]]:
+        def kill(fault: int) -> tuple[Effect, ...]:
+            old = self.leader
+            nodes, known = self.victims or (old or "n0",), old if self.tells_leader else ""
+            began = FaultBegan(
+                time=self.now,
+                fault=fault,
+                kind="kill",
+                nodes=nodes,
+                detail="",
+                leader=known or None,
+            )
+            effects = self.driver.record_injection(began)
+            if old in nodes:
+                self.lead("")
+                self.at(self.now + self.election, lambda: self.lead(f"n{(int(old[1]) + 1) % 3}"))
+            return effects
+
+        if isinstance(effect, Inject):
+            return lambda: kill(effect.fault)
+        return super()._confirmation(effect)
+
+    def lengths_s(self) -> list[float]:
+        return [(b - a) / 1e9 for a, b in zip(self.times(Inject), self.times(Undo), strict=False)]
+
+    def successors(self) -> list[object]:
+        return [it.successor for it in self.events if isinstance(it, FaultEnded)]
+
+
+def dense(*, holds: bool = True) -> list[FaultTime]:
+    return [
+        FaultTime(Nanos(second * SECOND), Nanos(500 * MS), waits=holds, holds=holds)
+        for second in range(1, 30)
+    ]
+
+
+def cluster(faults: list[FaultTime], *, reaction_max: int = 0) -> Cluster:
+    options = replace(some_options(time_limit=30 * SECOND), reaction_max=reaction_max)
+    made = Cluster(Driver(options, Repeat(once(Read("k"))), final_reads, faults), lambda *_: ())
+    made.client = made.answer
+    made.at(0, lambda: made.lead("n0"))
+    return made
+
+
+@pytest.mark.parametrize("election_s", [1, 4, 9])
+@pytest.mark.parametrize("tells_leader", [True, False])
+def test_a_fault_holds_until_the_system_serves_again(
+    election_s: int, *, tells_leader: bool
+) -> None:
+    run = cluster(dense())
+    run.election, run.tells_leader = election_s * SECOND, tells_leader
+    run.run()
+    assert len(run.lengths_s()) >= 27 // (election_s + 1)
+    assert all(election_s < length < election_s + 0.5 for length in run.lengths_s())
+    assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
+    if tells_leader:  # Then no fault begins that the end of the run would cut short.
+        assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
+
+
+def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:
+    for election, successor in ((100 * MS, "n1"), (900 * MS, UNSET)):
+        run = cluster(dense(holds=False)[:1])
+        run.election = election
+        run.run()
+        assert (run.lengths_s(), run.successors()) == ([0.5], [successor])
+
+
+@pytest.mark.parametrize("victims", [("n1",), NODES])
+def test_no_failover_is_awaited_if_none_is_needed_or_possible(victims: tuple[str, ...]) -> None:
+    run = cluster(dense())
+    run.victims = victims
+    run.run()
+    assert set(run.lengths_s()) == {0.5}
+
+
+def test_the_next_fault_waits_for_the_recovery() -> None:
+    run = cluster(dense())
+    run.victims, run.election = NODES, 3 * SECOND
+    run.run()
+    assert 3 * SECOND < run.times(Inject)[1] - run.times(Inject)[0] < 3.5 * SECOND
+
+
+@pytest.mark.parametrize("reaction_max", [0, 14 * SECOND])
+def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_max: int) -> None:
+    run = cluster(dense(), reaction_max=reaction_max)
+    run.election = FOREVER // 2
+    for second in range(2, 30):  # It is restored by hand, and never another node leads.
+        run.at(second * SECOND + 700 * MS, lambda: run.lead("n0"))
+    run.run()
+    first, *later = run.lengths_s()
+    assert first == pytest.approx(max(PATIENCE_MAX, reaction_max) / 1e9, abs=0.01)
+    assert set(later) == {0.5}
+
+
+@settings(max_examples=25, deadline=None)
+@given(st.integers(), st.integers(1, 3), st.booleans(), st.integers(1, 5_000))
+def test_the_times_that_were_used_make_the_same_faults_again(
+    seed: int, at_once: int, at_events: bool, election_ms: int
+) -> None:
+    planned = plan(
+        *(random.Random(seed), ("kill", "kill:loop", "partition"), NODES, Nanos(30 * SECOND)),
+        is_paced=True,
+        at_once=at_once,
+        at_events=at_events,
+    )
+    first = cluster(fault_times(planned))
+    first.election = election_ms * MS
+    used = as_used(planned, first.run().driver)
+    assert planned.is_paced
+    assert not used.is_paced
+    again = cluster(fault_times(used)).run()
+    one, other = (
+        {it.fault: it for it in run.events if isinstance(it, FaultBegan)} for run in (first, again)
+    )
+    assert one.keys() == other.keys()
+    assert all(abs(one[number].time - other[number].time) < 10 * MS for number in one)
