@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.checker.raft.life import Steps, cluster_life, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
-from hearsay.histories.cluster.fault_effects import Effect, connected, effects_of
+from hearsay.histories.cluster.fault_effects import Effect, connected, effects_of, is_clear_cut
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
@@ -197,7 +197,9 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
         calm = not scarred and led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
         rest = connected(held.values(), nodes - away)
-        is_clear = not scarred and all(map(_is_all_or_nothing, held.values()))
+        is_clear = not scarred and all(
+            is_clear_cut(it) or _leaves_the_rest(it.kind) for it in held.values()
+        )
         majority = rest if is_clear and 2 * len(rest) > len(nodes) else frozenset()
         return Period(since, until, away, calm, bool(handing), majority)
 
@@ -233,12 +235,6 @@ def _leaves_the_rest(kind: str) -> bool:
     """Return whether a fault makes the nodes that it hits unavailable, and disturbs no others."""
     effects = effects_of(kind)
     return kind == ISOLATE or (bool(effects & STOPS) and Effect.FORGETS not in effects)
-
-
-def _is_all_or_nothing(fault: FaultBegan) -> bool:
-    """Return whether the journal tells just which nodes and links ``fault`` puts out of action."""
-    cuts_plainly = bool(fault.cuts) and effects_of(fault.kind) == Effect.CUTS_LINKS
-    return cuts_plainly or _leaves_the_rest(fault.kind)
 
 
 def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:

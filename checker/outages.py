@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import UNSET, Struct
 
 from hearsay.checker.answers import STRIKING_NS
-from hearsay.checker.availability import SOURCE, spans_of
+from hearsay.checker.availability import DOING_MAX, SOURCE, spans_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
@@ -187,12 +187,17 @@ def _healthy_periods(
     events: Sequence[Event], nodes: frozenset[str]
 ) -> Iterator[tuple[int, int, frozenset[str]]]:
     """Yield (since, until, majority); each new fault gives the system its time anew."""
-    blows = {it.time for it in events if isinstance(it, FaultBegan)}
+    # A node that is asked to end may refuse calls long before the journal says that it has.
+    blows: dict[int, int] = {
+        it.time: DOING_MAX if effects_of(it.kind) & Effect.HANDS_OVER else STRIKING_NS
+        for it in events
+        if isinstance(it, FaultBegan)
+    }
     since, healthy = 0, frozenset[str]()
     for span in spans_of(events, nodes):
         if span.since in blows or not (healthy and healthy <= span.majority):
             if healthy:
-                yield since, span.since - STRIKING_NS, healthy
+                yield since, span.since - blows.get(span.since, STRIKING_NS), healthy
             since, healthy = span.since, span.majority
     if healthy:
         yield since, FOREVER, healthy

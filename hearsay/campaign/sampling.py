@@ -45,7 +45,7 @@ LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
 _TIMES_S: Final = (18, 18, 26, 18, 26, 45)
-"""The lengths of a theme's runs, in turn; 18 s is the least that holds three faults."""
+"""The lengths of a theme's runs, in turn; 18 s holds two failovers even of a slow system."""
 
 
 class Choices(Struct, frozen=True, kw_only=True):
@@ -102,16 +102,18 @@ _ALONE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what 
 _CALM: Final = _Theme(6, always=_PLAIN, at_first={CLIENTS: "roaming", RATE: "400"})
 _THEMES: Final = (
     _Theme(9, ("partition",), always=_PLAIN, at_first=_PATIENT),
-    _Theme(7, ("power",), always=_PLAIN),
+    _Theme(7, ("power",), always=_PLAIN, at_first=_ALONE),
     _CALM,
     _Theme(5.8, ("kill:all",), always=_PLAIN),
     _Theme(5.6, ("partition", "kill", "pause"), always=_DENSE),
     _Theme(5.4, ("kill",), always=_AT_EVENTS),
     _Theme(5.2, ("crash",), always=_PLAIN, at_first=_ALONE),
+    _Theme(5.1, ("clock:skew", "clock"), always=_PLAIN),
     _Theme(5, ("partition", "kill"), own=2, always=_DENSE),
     _Theme(4.8, ("partition", "partition:flapping"), always=_DENSE, at_first=_PATIENT),
     _Theme(4.6, others=3, at_first=_DENSE),
     _Theme(4.4, others=2),
+    _Theme(4, ("connections:split", "connections:cut"), always=_PLAIN),
     _Theme(3.5, ("pause",), always=_PLAIN, at_first=_PATIENT),
     _Theme(3.2, ("kill:restart", "kill:loop", "kill:all"), always=_AT_EVENTS),
     _Theme(3, ("power", "kill"), at_first={**_DENSE, **_ALONE}),

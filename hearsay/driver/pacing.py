@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from hearsay.base.names import SECOND
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.histories.cluster.fault_effects import deposes, leaves_no_majority
+from hearsay.histories.cluster.fault_effects import deposes, is_clear_cut, leaves_no_majority
 from hearsay.histories.op import FOREVER
 
 CALLS_MIN: Final = 10
@@ -128,8 +128,14 @@ class Pacer:
             waits = bool(began and began.kind not in self._ignored and not self._has_reacted(fault))
         if not waits or seen.is_hopeless:
             return planned + self._delay
-        patience = min(PATIENCE_MAX, max(PATIENCE_MIN, 2 * seen.slowest or PATIENCE_MAX))
-        return max(planned + self._delay, seen.since + max(patience, self._least_patience))
+        return max(planned + self._delay, seen.since + self._patience())
+
+    def _patience(self) -> int:
+        seen = self._reactions
+        if not all(map(is_clear_cut, seen.active.values())):
+            return PATIENCE_MIN  # An election seldom helps against slow links or a full disk.
+        usual = min(PATIENCE_MAX, max(PATIENCE_MIN, 2 * seen.slowest or PATIENCE_MAX))
+        return max(usual, self._least_patience)
 
     def _has_reacted(self, fault: int) -> bool:
         return self._reactions.serves and not self._reactions.awaits_failover(fault)

@@ -96,6 +96,12 @@ def connected(faults: Iterable[FaultBegan], nodes: Iterable[str], keep: str = ""
     return frozenset(rest)
 
 
+def is_clear_cut(fault: FaultBegan) -> bool:
+    """Return whether ``fault`` puts nodes or links wholly out of action, and names them."""
+    effects = effects_of(fault.kind)
+    return bool(effects & _SILENCES or (fault.cuts and effects & Effect.CUTS_LINKS))
+
+
 def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> bool:
     return 2 * len(connected(faults, nodes)) <= len(nodes)
 

@@ -80,6 +80,7 @@ class _Life:
 
     Attributes:
         status: Its answer to the latest question, if it gave one.
+        leads_since: When it began to say that it leads.
         log_due: When its log is to be read next.
         waiting: Those who want a round now; each is told when it is over.
     """
@@ -87,6 +88,7 @@ class _Life:
     member: Polled
     number: int
     status: Status | None = None
+    leads_since: int | None = None
     log_due: int = 0
     waiting: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
 
@@ -143,13 +145,16 @@ class Polling:
             await asyncio.wait(self._closing, timeout=QUESTION_MAX_S)
 
     def leader(self) -> NodeId | None:
-        """Return the node that last said that it leads the highest term, and ask again soon."""
+        """Return the node that last said that it leads the highest term, and ask again soon.
+
+        Of several, the newest leads: one that is cut off may not know that it was replaced.
+        """
         terms = {}
         for life in self._awake():
             if life.waiting.empty():
                 life.waiting.put_nowait(asyncio.Event())
             if life.status is not None and life.status.role == LEADER:
-                terms[NodeId(life.member.node.name)] = life.status.term or 0
+                terms[NodeId(life.member.node.name)] = life.status.term or 0, life.leads_since or 0
         return max(terms, key=terms.__getitem__, default=None)
 
     def knows_roles(self) -> bool:
@@ -223,6 +228,7 @@ class Polling:
         life.status = status = await self._ask("status", life.member, status_of)
         if status is not None:
             now = self._now()
+            life.leads_since = (life.leads_since or now) if status.role == LEADER else None
             self._doubts.note(node, status)
             self.on_poll(
                 StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)

@@ -133,7 +133,7 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
     impact = impact_of(events, history, NODES, stalls_of(events, history, NODES))
     assert str(impact) == (
         "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 20 between;"
-        " longest stall 5.5 s"
+        " longest stall 5.4 s"
     )
     assert impact.deposing == {"kill", "pause"}
     assert impact.failed_over == {"kill"}
