@@ -10,7 +10,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET, Struct
 
@@ -18,10 +18,17 @@ from hearsay.checker.answers import STRIKING_NS
 from hearsay.checker.availability import DOING_MAX, SOURCE, spans_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Note,
+    without_calls,
+)
 from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import by_number, format_count, join_names, seconds
 
 STALLS: Final = "stalls"
@@ -29,6 +36,7 @@ STALLS: Final = "stalls"
 STALL_MIN_NS: Final = 500_000_000
 """Shorter stalls are not looked for."""
 
+_HOLE_MAX_NS: Final = 1_000_000_000
 _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
 
@@ -54,7 +62,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         failovers: The changes of the leader under a fault, before it ended.
         restarts: The times that a fault ended the process of a node.
         served_during, served_between: The calls that succeeded while a fault was active, and
-            between the first and the last fault while none was.
+            in the rest of the main phase.
         deposing: The kinds of the faults that stopped the leader or cut it off.
         failed_over: The kinds of the faults under which the leader changed.
         stall_ns: The longest stall.
@@ -87,9 +95,13 @@ class Impact(Struct, frozen=True, kw_only=True):
             f"{format_count(self.faults, 'fault')}, "
             + (f"{format_count(self.failovers, 'failover')}, " if has_leader else "")
             + f"{format_count(self.restarts, 'restart')}; {self.served_during:,} calls served"
-            f" during faults and {self.served_between:,} between"
-            + (f"; longest stall {self.stall_ns / 1e9:.1f} s" if self.stall_ns else "")
+            f" during faults and {self.served_between:,} between" + self.longest_stall
         )
+
+    @property
+    def longest_stall(self) -> str:
+        """Return the end of a line that tells of it, or ""."""
+        return f"; longest stall {self.stall_ns / 1e9:.1f} s" if self.stall_ns else ""
 
 
 def impact_of(
@@ -106,13 +118,14 @@ def impact_of(
         first = max(covered, bisect_left(answers, window.began))
         covered = max(first, bisect_right(answers, window.ended))
         during += covered - first
-    before = bisect_left(answers, min((it.began for it in windows), default=0))
+    marks = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
+    served = max(covered, bisect_right(answers, marks[1] if len(marks) > 1 else FOREVER))
     return Impact(
         faults=len(windows),
         failovers=len(failovers),
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
         served_during=during,
-        served_between=covered - before - during,
+        served_between=served - during,
         deposing=frozenset(it.kind for it in began.values() if deposes(it, nodes)),
         failed_over=frozenset(failovers),
         stall_ns=max((it.length for it in stalls), default=0),
@@ -125,25 +138,23 @@ def without_failover(kinds: Iterable[str]) -> str:
 
 
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
-    """Yield the stalls in the main phase of a live run, as far as its calls prove them.
-
-    A call without an answer proves only that its beginning was in a stall: it may have been lost,
-    while a later one would have been served.
-    """
-    marks = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
-    start, end, *_ = (*marks, FOREVER, FOREVER)
-    answers = [start, *(it for it in _answers(history) if start < it < end), end]
-    silences = [(a, b) for a, b in pairwise(answers) if b - a > STALL_MIN_NS]
-    for since, until, healthy in _healthy_periods(events, frozenset(nodes)):
+    """Yield the stalls of the live run with this journal, as far as its calls prove them."""
+    others, answers = without_calls(events), _answers(history)
+    start = history.ops[0].invoked if history.ops else 0
+    silences = [(a, b) for a, b in pairwise((start, *answers, FOREVER)) if b - a > STALL_MIN_NS]
+    calls = _unserved(events, history)
+    for since, until, healthy in _healthy_periods(others, frozenset(nodes)):
         for first, last in ((max(a, since), min(b, until)) for a, b in silences):
             if last - first <= STALL_MIN_NS:
                 continue
-            asked = (op for op in history.ops if op.invoked < last and op.node in healthy)
-            calls = [op for op in asked if _proves(op) > first]
-            began = max(first, min((op.invoked for op in calls), default=last))
-            ended = min(last, max(map(_proves, calls), default=first))
-            if ended - began > STALL_MIN_NS:
-                yield Stall(began, ended, tuple(sorted(healthy, key=by_number)), len(calls))
+            asked = (it for it in calls if it.node in healthy and it.began < last)
+            for chain in _chains(it for it in asked if it.proves > first):
+                began, ended = max(first, chain[0].began), min(last, max(it.proves for it in chain))
+                stuck = sorted({it.node for it in chain}, key=by_number)
+                # Clients that change nodes all end up at one that hangs, though the others serve.
+                in_use = healthy & _nodes_asked(history, began - _HOLE_MAX_NS, ended)
+                if ended - began > STALL_MIN_NS and 2 * len(stuck) > len(in_use):
+                    yield Stall(began, ended, tuple(stuck), len(chain))
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
@@ -152,7 +163,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
         Anomaly(
             "stall",
             f"no call succeeded for {stall.length / 1e9:.1f} s from {seconds(stall.began)} on,"
-            f" although {join_names(stall.nodes)} were healthy and connected, and got"
+            f" although a majority was healthy and connected; {join_names(stall.nodes)} got"
             f" {format_count(stall.calls, 'call')}",
             source=SOURCE,
             rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
@@ -176,11 +187,49 @@ def _answers(history: History) -> list[int]:
     return sorted(op.completed for op in history.ops if isinstance(op.outcome, Ok))
 
 
-def _proves(op: Op) -> int:
-    """Return the latest time at which ``op`` shows that the system did not serve."""
-    if isinstance(op.outcome, Ok) and op.completed - op.invoked <= STALL_MIN_NS:
-        return 0
-    return op.invoked if isinstance(op.outcome, Indeterminate) else op.completed
+class _Unserved(NamedTuple):
+    """A call that was in flight from ``began`` to ``ended``, and ``proves`` a stall until then."""
+
+    node: str
+    began: int
+    ended: int
+    proves: int
+
+
+def _unserved(events: Sequence[Event], history: History) -> list[_Unserved]:
+    """Return the calls that did not succeed, or only late.
+
+    Once faults have begun, a call without an answer proves only that it began in a stall: it may
+    have been lost, while a later one would have been served.
+    """
+    ends = {it.op: it.time for it in events if type(it) is Completed}
+    calm_until = min((it.began - DOING_MAX for it in history.faults), default=FOREVER)
+    calls = []
+    for op in history.ops:
+        ended = ends.get(op.index, op.invoked)
+        if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
+            may_be_lost = isinstance(op.outcome, Indeterminate) and ended > calm_until
+            calls.append(
+                _Unserved(op.node, op.invoked, ended, op.invoked if may_be_lost else ended)
+            )
+    return calls
+
+
+def _chains(calls: Iterable[_Unserved]) -> list[list[_Unserved]]:
+    """Split ``calls`` wherever none was in flight for a while: nothing is known of that time."""
+    chains: list[list[_Unserved]] = []
+    reach = -FOREVER
+    for call in calls:
+        if call.began > reach + _HOLE_MAX_NS:
+            chains.append([])
+        chains[-1].append(call)
+        reach = max(reach, call.ended)
+    return chains
+
+
+def _nodes_asked(history: History, since: int, until: int) -> set[str]:
+    first, last = (bisect_left(history.ops, at, key=lambda op: op.invoked) for at in (since, until))
+    return {op.node for op in history.ops[first:last]}
 
 
 def _healthy_periods(

@@ -52,6 +52,7 @@ TRIALS_MIN: Final = 10
 """A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN: Final = 1.05
 """At this multiple of the time limit, whatever still runs is given up."""
+_SLACK: Final = 1.25
 CONCLUDING_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
 KNOWN_KEPT: Final = 3
@@ -202,14 +203,16 @@ class Conductor:
         return self._ending
 
     def check_time(self) -> None:
-        """End ``conduct`` if the time is over and no run is required; call this while it waits."""
-        limit = self.spec.budget.seconds or math.inf
-        if self.seconds > OVERRUN * limit and not self._owed():
-            raise _OutOfTime
+        """End ``conduct`` if the time is over; call this while it waits.
 
-    def _owed(self) -> bool:
-        waiting = (self.tasks[it] for it in self._required - self.findings.ran.keys())
-        return any(map(self._starts.allows, waiting))
+        Only a required run that never had a chance to end in time is let finish.
+        """
+        limit = self.spec.budget.seconds or math.inf
+        owed = (self.tasks[number] for number in self._required - self.findings.ran.keys())
+        if self.seconds > OVERRUN * limit and not any(
+            self._starts.allows(task) and _SLACK * task.expected_seconds > limit for task in owed
+        ):
+            raise _OutOfTime
 
     def _search(self) -> None:
         self._waiting = self._runs()

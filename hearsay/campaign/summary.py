@@ -506,10 +506,12 @@ def coverage_of(
             for kind, names in choices.kinds.items()
             if impact.deposing.intersection(names) and impact.failed_over.isdisjoint(names)
         }
+        dropped = {value: ran.cause for value, ran in starts.dropped(number) if value}
         reached, not_reached = (
             {
                 name.replace("_", "-"): some
-                for name, values in choices.values.items()
+                for name, every in choices.values.items()
+                if (values := [it for it in every if (name, it) not in dropped])
                 if (some := tuple(it for it in values if ((name, it) in seen) == is_seen))
             }
             for is_seen in (True, False)
@@ -519,7 +521,7 @@ def coverage_of(
             reached=reached,
             not_reached=not_reached,
             left_out=choices.left_out,
-            dropped={"=".join(it): ran.cause for it, ran in starts.dropped(number) if it},
+            dropped={"=".join(value): why for value, why in dropped.items()},
         )
 
 

@@ -137,7 +137,7 @@ def ending(summary: Summary) -> str:
         case Ending.BUDGET_SPENT:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were examined."
-            return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
+            return f"Time ran out; {left} of {summary.tasks:,} runs were not made."
         case Ending.ENOUGH_FAILURES:
             return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:

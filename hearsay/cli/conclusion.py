@@ -61,9 +61,9 @@ def _statistics_lines(run: JudgedRun) -> list[str]:
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown"
     )
-    if run.impact is not None and (run.impact.faults or run.impact.stall_ns):
+    if run.impact is not None and run.impact.faults:
         return [said + unanswered, str(run.impact)]
-    return [f"{said}; {faults}{unanswered}"]
+    return [f"{said}; {faults}{unanswered}{run.impact.longest_stall if run.impact else ''}"]
 
 
 # --------------------------------------------------------------------------------------

@@ -118,7 +118,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     impact = None
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
-        stalls = list(stalls_of(besides_calls, history, nodes))
+        stalls = list(stalls_of(journal.events, history, nodes))
         impact = impact_of(besides_calls, history, nodes, stalls)
         if impact.deposing and not impact.failovers:
             warnings.append(without_failover(impact.deposing))

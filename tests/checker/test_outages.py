@@ -100,6 +100,7 @@ def test_only_a_healthy_majority_can_stall(
     ("during", "seconds"),
     [
         (lambda _: None, 0),
+        (lambda second: None if 3.05 < second < 8.85 else ("n1", 0, Failed("no")), 0),
         (lambda second: ("n1", 9, Ok()) if second < 3.2 else None, 6),
         (lambda second: ("n1", 9, Indeterminate("late")) if second < 3.2 else None, 0),
         (lambda second: ("n1", second + 1, Indeterminate("late")), 6),
@@ -109,7 +110,20 @@ def test_only_a_healthy_majority_can_stall(
 def test_a_stall_is_only_as_long_as_calls_prove(
     during: Callable[[float], tuple[str, float, Outcome] | None], seconds: int
 ) -> None:
-    assert longest_s(*journal([], during)) == seconds
+    assert longest_s(*journal(fault("kill", "n0"), during)) == seconds
+
+
+def test_without_faults_no_call_is_lost() -> None:
+    late = ("n1", 9, Indeterminate("late"))
+    assert longest_s(*journal([], lambda second: late if second < 3.2 else None)) == 6
+
+
+def test_clients_that_all_end_up_at_one_node_say_nothing_of_the_others() -> None:
+    def roaming(second: float) -> tuple[str, float, Outcome] | None:
+        calls = {3.0: ("n0", 0, Ok()), 3.1: ("n2", 0, Ok()), 3.2: ("n1", 9, Ok())}
+        return calls.get(second)
+
+    assert longest_s(*journal([], roaming)) == 0
 
 
 def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults() -> None:
@@ -117,7 +131,7 @@ def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults()
     stalls = list(stalls_of(events, history, NODES))
     assert isinstance(check_stalls(stalls, history, 6.5), Valid)
     assert isinstance(verdict := check_stalls(stalls, history, 5), Invalid)
-    assert "for 5.9 s from 3.000 s on, although n1 and n2" in verdict.anomalies[0].explanation
+    assert "for 5.9 s from 3.000 s on" in verdict.anomalies[0].explanation
     assert verdict.anomalies[0].details == ("kill of n0, 2.000 s to 12.000 s",)
 
 
@@ -132,7 +146,7 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
     )
     impact = impact_of(events, history, NODES, stalls_of(events, history, NODES))
     assert str(impact) == (
-        "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 20 between;"
+        "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 40 between;"
         " longest stall 5.4 s"
     )
     assert impact.deposing == {"kill", "pause"}
