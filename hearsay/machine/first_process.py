@@ -19,7 +19,7 @@ import struct
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Any, Final, NoReturn
 
 DOOR: Final = Path("/run/door")
 """The one folder of the host that can be written.  It has the next three files."""
@@ -86,16 +86,18 @@ def _start_worker(job: dict[str, Any]) -> int:
     os.chown(INSIDE, user, group)
     with suppress(KeyError):  # Java would look through the files of the host's own JVMs.
         _mount("tmpfs", f"/tmp/hsperfdata_{pwd.getpwuid(user).pw_name}", f"mode=755,uid={user}")  # noqa: S108
-    if worker := os.fork():
-        return worker
+    return os.fork() or _become_worker(job)
+
+
+def _become_worker(job: dict[str, Any]) -> NoReturn:
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(os.open(DOOR / OUTPUT, os.O_WRONLY | os.O_APPEND), 1)
     os.dup2(1, 2)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _WAKERS)
     os.umask(0o022)
     os.setgroups(job["groups"])
-    os.setgid(group)
-    os.setuid(user)
+    os.setgid(job["group"])
+    os.setuid(job["user"])
     os.chdir(job["folder"])
     os.execve(job["command"][0], job["command"], job["environment"])  # noqa: S606  Our own.
 

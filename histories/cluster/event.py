@@ -19,7 +19,8 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 
     ``workload`` and its ``options`` say what the run tested, so that the file can be judged by
     itself; ``workload`` is "" in a journal that no run wrote.  ``faults`` describes each planned
-    fault; a paced run may end before the last ones.  ``consistency_model`` names the guarantee that the run checked, if it
+    fault; a paced run may end before the last ones.
+    ``consistency_model`` names the guarantee that the run checked, if it
     differs from the workload's default.  ``workload_place`` says where a user's code defines the
     workload; it is for messages only, since a file must never make Hearsay run code.
     """

@@ -102,8 +102,8 @@ class Client(etcd.Client):
 class EtcdLease(etcd.Etcd):
     workloads = (Leases(),)
     defaults = Defaults(nodes=1)
-    # No lease survives a monotonic clock that runs at another rate.  And a leader that tries to hand
-    # over drops revocations; etcd repeats them only after its time-out for requests.
+    # No lease survives a monotonic clock that runs at another rate.  And a leader that tries to
+    # hand over drops revocations; etcd repeats them only after its time-out for requests.
     campaign = replace(
         etcd.Etcd.campaign,
         nodes=(1, 3),

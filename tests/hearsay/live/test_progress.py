@@ -52,9 +52,10 @@ def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(projec
 def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int) -> None:
     stall = (
         "            if len(self.values) == 2 and not hasattr(self, 'was'):\n"
-        "                self.was = print('compacting', flush=True), __import__('time').sleep(1.5)\n"
+        "                self.was = print('compacting', flush=True), time.sleep(1.5)\n"
     )
     edit(project / "server.py", SERVE, SERVE + stall)
+    edit(project / "server.py", "import json", "import json, time")
     edit(project / "system.py", "(System):\n", f"(System):\n    stall_max_s = {limit}\n")
     said, _ = run(project, "--faults none --time 3 --timeout 5s", code)
     assert "longest stall" in said

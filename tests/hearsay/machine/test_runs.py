@@ -76,7 +76,8 @@ def under_way(project: Path) -> Iterator[subprocess.Popen[bytes]]:
         shown = b""
         while b"pause n0" not in shown:
             assert select.select([process.stdout], [], [], TIMEOUT_S)[0]
-            assert (more := os.read(process.stdout.fileno(), 1 << 16)), shown
+            more = os.read(process.stdout.fileno(), 1 << 16)
+            assert more, shown
             shown += more
         try:
             yield process

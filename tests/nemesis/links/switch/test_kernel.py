@@ -78,7 +78,8 @@ async def split_messages_arrive_in_pieces_but_whole(lan: Lan) -> None:
     near, far = await lan.connect()
     await lan.switch.impose(AB, slowly := Splitting(Nanos(3600 * SECOND)))
     near.send(b"one message")
-    assert len(got := await lan.loop.sock_recv(far, 100)) < len(b"one message")
+    got = await lan.loop.sock_recv(far, 100)
+    assert len(got) < len(b"one message")
     await lan.switch.lift(AB, slowly)
     while got != b"one message":
         got += await lan.loop.sock_recv(far, 100)
@@ -91,7 +92,8 @@ async def a_severed_connection_ends_within_a_message(lan: Lan) -> None:
     await lan.switch.impose(AB, Severing(1))
     near.send(b"one message")
     await lan.is_reset(near)
-    assert (got := await lan.loop.sock_recv(far, 100))
+    got = await lan.loop.sock_recv(far, 100)
+    assert got
     assert b"one messag".startswith(got)
     assert await lan.loop.sock_recv(far, 100) == b""
 
