@@ -20,7 +20,7 @@ from typing import Final
 
 from hearsay.base import files
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.globs import anywhere
+from hearsay.base.globs import anywhere, matches
 from hearsay.nemesis.conditions import Evidence
 from hearsay.system_under_test.node import RECORDS
 
@@ -131,12 +131,14 @@ class NamedFiles:
         since it may be somebody else's.
         """
         patterns = (anywhere(glob),) if glob else self.patterns
-        below = (f"{each}/*" if each.endswith("**") else each for each in patterns)
-        matching = {path for each in below for path in self._directory.glob(each)}
-        node_files = matching & own_files(self._directory) - {
-            self._directory / name for name in RECORDS
-        }
-        return sorted(filter(_size, node_files))
+        # ``Path.glob`` fails if the node removes a directory meanwhile.
+        return sorted(
+            path
+            for path in own_files(self._directory)
+            if (name := name_in(self._directory, str(path)))
+            and any(matches(name, each) for each in patterns)
+            and _size(path)
+        )
 
     def _written(self, glob: str) -> dict[Path, range]:
         """Return the offsets of the data in the files that the node has written during the run.
@@ -149,8 +151,9 @@ class NamedFiles:
         for path in self.find(glob):
             start, end = self._before.get(path, 0), content_size(path)
             if end:
-                is_idle = start == end and path.stat().st_mtime_ns == self._modified.get(path)
-                (idle if is_idle else written)[path] = range(start if start < end else 0, end)
+                with suppress(FileNotFoundError):
+                    is_idle = start == end and path.stat().st_mtime_ns == self._modified.get(path)
+                    (idle if is_idle else written)[path] = range(start if start < end else 0, end)
         return written or (idle if glob else {})
 
     def _aim(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:

@@ -71,6 +71,23 @@ def test_a_running_node_may_remove_a_file_meanwhile(
     assert files.flip_bit(random.Random(1)).effect
 
 
+def test_a_running_node_may_remove_a_directory_meanwhile(
+    log: Path, node: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log.write_bytes(TEXT)
+    (doomed := node / "purged").mkdir()
+    scandir = os.scandir
+
+    def too_late(path: Path) -> object:
+        if Path(path) == doomed:
+            doomed.rmdir()
+        return scandir(path)
+
+    monkeypatch.setattr(os, "scandir", too_late)
+    assert NamedFiles(node, ("**/*.wal",)).find() == [log]
+    assert not doomed.exists()
+
+
 @pytest.mark.parametrize("content", [None, b"", bytes(5_000)], ids=["none", "empty", "zeros"])
 def test_damage_that_finds_nothing_says_so(log: Path, node: Path, content: bytes | None) -> None:
     if content is not None:
