@@ -37,7 +37,7 @@ from hearsay.campaign.records import (
 from hearsay.campaign.simulator import has_simulator
 from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, known_of, tasks_of, typed_runs
 from hearsay.campaign.starts import Starts
-from hearsay.campaign.summary import Ending, is_finished
+from hearsay.campaign.summary import Ending, is_finished, planned
 from hearsay.campaign.task import Task, required_of
 from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
@@ -198,8 +198,8 @@ class Conductor:
         except KeyboardInterrupt:
             return Ending.INTERRUPTED
         except _OutOfTime:
-            is_whole = all(task.is_extra for task in undone(self.tasks, self.findings))
-            return self._ending if is_whole else Ending.BUDGET_SPENT
+            owed = undone(planned(self.tasks, self.findings), self.findings)
+            return Ending.BUDGET_SPENT if owed else self._ending
         return self._ending
 
     def check_time(self) -> None:

@@ -23,6 +23,7 @@ from tests.hearsay.runs.searching import search_runs
 from tests.hearsay.runs.test_index import stored
 from tests.processes import ROOT
 
+STORE = ROOT / "docs" / "store" / "system.py"
 TEXT = """\
 [budget]
 reruns = 2
@@ -167,8 +168,7 @@ def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
 
 
 def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
-    system = ROOT / "docs" / "store" / "system.py"
-    matrix = f'world = "live"\nsystem = "{system}"\nrandomize = true\nseeds = "1..9"'
+    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = "1..9"'
     file.write_text(f"[budget]\nseconds = 1\n[[matrix]]\n{matrix}")
     directory, record = opened(file)
     workers = PretendingWorkers()
@@ -228,8 +228,7 @@ def test_examining_failures_ends_when_the_time_is_up(
 def test_a_short_campaign_shrinks_without_waiting_for_its_last_run(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    system = ROOT / "docs" / "store" / "system.py"
-    matrix = f'world = "live"\nsystem = "{system}"\ntime = 5\nseeds = "1..9"'
+    matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 5\nseeds = "1..9"'
     file.write_text(f'[budget]\nseconds = "1m"\n[[matrix]]\n{matrix}')
     workers, phases = PretendingWorkers(), list[int]()
     watcher = Nobody()
@@ -242,6 +241,43 @@ def test_a_short_campaign_shrinks_without_waiting_for_its_last_run(
     assert isinstance(first, Run)
     assert isinstance(second, Shrink)
     assert second.seconds == 38
+
+
+@pytest.mark.parametrize(("run_s", "is_shrunk"), [(1.0, True), (30.0, False)])
+def test_a_live_failure_is_shrunk_only_if_ten_trials_fit(
+    file: Path, monkeypatch: pytest.MonkeyPatch, run_s: float, *, is_shrunk: bool
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 1\nseeds = "1"'
+    file.write_text(f"[budget]\nseconds = 100\n[[matrix]]\n{matrix}")
+    monkeypatch.setattr(Conductor, "seconds", property(lambda _: 70.0))
+    workers = PretendingWorkers()
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(failing(0, "kill"), seconds=run_s))
+        Conductor(directory, record, workers, Nobody()).conduct()
+    assert any(isinstance(item, Shrink) for item in workers.did) == is_shrunk
+
+
+@pytest.mark.parametrize(
+    ("budget_s", "share", "runs"),
+    [(100, 1.02, 1), (100, 1.1, 0), (1, 20, 1)],
+    ids=["a little late", "a tenth late", "too short for one run"],
+)
+def test_a_run_that_outlasts_the_budget_is_given_up(
+    file: Path, monkeypatch: pytest.MonkeyPatch, budget_s: int, share: float, runs: int
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = {{fresh = 1}}'
+    file.write_text(f"[budget]\nseconds = {budget_s}\n[[matrix]]\n{matrix}")
+
+    def waits(_: Item) -> None:
+        monkeypatch.setattr(Conductor, "seconds", property(lambda _: share * budget_s))
+        conductor.check_time()
+
+    directory, record = opened(file)
+    with directory:
+        conductor = Conductor(directory, record, PretendingWorkers(before=waits), Nobody())
+        assert conductor.conduct() is Ending.BUDGET_SPENT
+    assert len(conductor.findings.ran) == runs
 
 
 def test_time_spent_before_counts(file: Path) -> None:

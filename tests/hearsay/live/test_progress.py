@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import shutil
+from operator import sub
 from pathlib import Path
 
 import pytest
@@ -60,6 +62,19 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     said, _ = run(project, "--faults none --time 3 --timeout 5s", code)
     assert "longest stall" in said
     assert ("n0: compacting" in said) == bool(code)
+
+
+@pytest.mark.parametrize("speed", [1, 5])
+def test_fast_clocks_gain_on_true_time_and_raise_no_alarm(project: Path, speed: int) -> None:
+    # The kernel reports its uptime in a file, which no wrong clock touches.
+    clocks = "time.monotonic(), Path('/proc/uptime').read_text().split()[0]"
+    edit(project / "server.py", SERVE, f"{SERVE}            print('now', {clocks}, flush=True)\n")
+    edit(project / "server.py", "import json", "import json, time")
+    _, made = run(project, f"--faults none --time 3 --clock-speed {speed}", 0)
+    log = made.logs()["n0"]
+    first, *_, last = (map(float, it) for it in re.findall(r"now (\S+) (\S+)", log.read_text()))
+    shown, true = map(sub, last, first)
+    assert round(shown / true) == speed
 
 
 def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Path) -> None:
