@@ -6,7 +6,8 @@ These laws hold for each direction:
 2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the news that the
    sender closed or died are all lost.
 3. A connection that lost anything during a cut, or was opened during one, is *damaged*. Bytes may
-   be missing from its stream, so it is aborted when the link is healed.
+   be missing from its stream, so it is aborted when both directions are healed. Until then, a
+   direction that has lost bytes delivers no more.
 4. A side is *deserted* if the other side was closed without telling it (a half-open connection).
    Everything that a deserted side sends is lost, and the connection is damaged.
 5. At most ``Gate.buffer_max`` bytes, plus one read, are buffered; then the sender must wait.
@@ -52,6 +53,7 @@ class _Pipe:
         "closing_delivered",
         "deserted",
         "gate",
+        "has_gap",
         "held_bytes",
     )
 
@@ -75,15 +77,16 @@ class _Pipe:
         self.held_bytes = 0
         self.closing_delivered = False
         self.deserted = False
+        self.has_gap = False
 
     @property
     def swallows(self) -> bool:
-        """Return whether incoming data is dropped, because the link is cut or half-open.
+        """Return whether incoming data is dropped: the link is cut or half-open, or has lost some.
 
         Half-open (``self.deserted``): we closed the receiver's socket, and the sender does not
         know.
         """
-        return self.gate.cut or self.deserted
+        return self.gate.cut or self.deserted or self.has_gap
 
     @property
     def must_be_silent(self) -> bool:
@@ -119,19 +122,22 @@ class _Pipe:
 
     def _take(self, data: memoryview) -> None:
         if self.swallows:
-            self.gate.counts.bytes_dropped += len(data)
-            self._connection.damaged = True
+            self.drop(len(data))
         elif self._connection.relay is None:
             self.put(data)
         else:
             self._connection.put_into_relay(self, data)
 
+    def drop(self, count: int = 0) -> None:
+        """Note that a part of the stream is lost: ``count`` bytes, if that is known."""
+        self.gate.counts.bytes_dropped += count
+        self.has_gap = self._connection.damaged = True
+
     def put(self, data: memoryview) -> None:
         """Send ``data`` on; buffer it if a fault delays it or the sink socket cannot take it."""
         gate = self.gate
         if self.swallows:
-            gate.counts.bytes_dropped += len(data)
-            self._connection.damaged = True
+            self.drop(len(data))
             return
         if self._sink.closed:
             return  # Drop the data; the source will be told that the sink has closed.
@@ -245,8 +251,7 @@ class _Pipe:
         If anything is lost, the connection is marked ``damaged``, and is reset when the fault ends.
         """
         if self._held:
-            self.gate.counts.bytes_dropped += self.held_bytes
-            self._connection.damaged = True
+            self.drop(self.held_bytes)
         self.forget()
         self.watch()
 
@@ -405,7 +410,7 @@ class Connection:
             if pipe.swallows:
                 relay = self.relay
                 if relay is not None and relay.drop_held(to_server=pipe is self.forward):
-                    self.damaged = True
+                    pipe.drop()
                 pipe.drop_held()
 
     # --- closing ---------------------------------------------------------------------

@@ -60,6 +60,29 @@ async def test_a_one_way_cut_is_one_way_on_existing_streams(cluster: Cluster, op
     assert cluster.layer.counts(BA).bytes_dropped == 0
 
 
+@pytest.mark.parametrize("opener", ["a", "b"])
+@pytest.mark.parametrize("is_held", [False, True], ids=["sent in the cut", "held before it"])
+async def test_a_stream_gets_no_hole_if_one_direction_heals_first(
+    cluster: Cluster, opener: str, *, is_held: bool
+) -> None:
+    near, far = await cluster.connect(opener, "b" if opener == "a" else "a")
+    at_a, at_b = (near, far) if opener == "a" else (far, near)
+    first = Slow(HOUR) if is_held else CUT
+    await cluster.layer.impose([AB], first)
+    at_a.send(b"lost")
+    await cluster.settle()
+    await cluster.layer.impose([AB], CUT)
+    await cluster.layer.impose([BA], CUT)
+    await cluster.layer.lift([AB], first)
+    await cluster.layer.lift([AB], CUT)
+    at_a.send(b"after")
+    await cluster.settle()
+    assert at_b.untouched
+    await cluster.layer.lift([BA], CUT)
+    await at_b.is_reset()
+    assert not at_b.received
+
+
 async def test_a_one_way_cut_is_one_way_on_new_streams(cluster: Cluster) -> None:
     await cluster.layer.impose([AB], CUT)
     at_b, at_a = await cluster.connect("b", "a")
