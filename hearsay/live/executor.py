@@ -317,7 +317,8 @@ class LiveRun:
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
                 settled, detail = state.reason is None, state.reason or state.summary
-                excuse = "" if settled else self._excuse(*self._system.names)
+                names = self._system.names
+                excuse = "" if settled else self._excuse(*names) or self._system.overload()
                 self._tell(
                     self._driver.record_settling(settled, detail, now(), state.waits, excuse)
                 )

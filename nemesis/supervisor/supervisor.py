@@ -35,6 +35,8 @@ _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32
 AFTERMATH_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""
+LOAD_MAX: Final = 1 / 3
+"""A supervisor that works for a greater share of the time slows its node down severely."""
 _INTERRUPTED: Final = (
     "a signal arrived while one of its system calls waited for Hearsay's supervisor; that call may"
     " have failed with EINTR, unless the signal's handler has SA_RESTART"
@@ -83,6 +85,12 @@ class Supervisors(Attachment):
         what = self._supervisors[node].side_effect if node in self._supervisors else ""
         return what and f"Hearsay may have caused the trouble of {node}: {what}"
 
+    def overload(self) -> str:
+        """Say which node has lately been slowed down by its supervisor; mostly ""."""
+        slowed = [node for node, it in self._supervisors.items() if it.load > LOAD_MAX]
+        why = "its supervisor could not keep up with the system calls; use other faults"
+        return f"Hearsay has slowed down {slowed[0]}: {why}" if slowed else ""
+
     def close(self) -> None:
         for supervisor in self._supervisors.values():
             supervisor.close()
@@ -118,6 +126,7 @@ class Supervisor:
         wanted = (trap for _, its in traps for trap in its)
         self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
         self._side_effect = (0, "")
+        self._load = (0, 0.0)
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._listeners: dict[int, SeccompListener] = {}
         self._held: list[_Held] = []
@@ -136,6 +145,12 @@ class Supervisor:
         """What supervision has lately done to the node that no fault called for; mostly nothing."""
         time, words = self._side_effect
         return words if self._clock.now() - time < AFTERMATH_NS else ""
+
+    @property
+    def load(self) -> float:
+        """The share of about the last ``AFTERMATH_NS`` that the thread has spent working."""
+        time, share = self._load
+        return share * math.exp((time - self._clock.now()) / AFTERMATH_NS)
 
     def forget_side_effect(self) -> None:
         self._side_effect = (0, "")
@@ -162,7 +177,8 @@ class Supervisor:
         """Wait for something to do, and do it; return ``False`` when asked to end."""
         due = min(held.due for held in self._held) if self._held else math.inf
         wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
-        for descriptor, events in self._poll.poll(wait_ms):
+        ready, began = self._poll.poll(wait_ms), self._clock.now()
+        for descriptor, events in ready:
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
                     return False
@@ -178,6 +194,8 @@ class Supervisor:
                 self._decide(listener, cookie, call)
         if self._held:
             self._pass_on(math.inf if self._has_failed else self._clock.now())
+        now = self._clock.now()
+        self._load = (now, min(1.0, self.load + (now - began) / AFTERMATH_NS))
         return True
 
     def _read_inbox(self) -> bool:

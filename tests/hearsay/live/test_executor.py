@@ -91,6 +91,9 @@ class System:
         del nodes
         return ""
 
+    def overload(self) -> str:
+        return ""
+
     async def unreachable(self) -> str | None:
         return None
 
