@@ -86,6 +86,7 @@ nav:
       - track-record.md
       - Write-ups of bugs:
           - findings/nats.md
+          - findings/nats_slow_catchup.md
           - findings/pysyncobj.md
           - findings/valkey.md
           - findings/zookeeper.md
