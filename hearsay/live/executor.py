@@ -317,8 +317,9 @@ class LiveRun:
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
                 settled, detail = state.reason is None, state.reason or state.summary
-                names = self._system.names
-                excuse = "" if settled else self._excuse(*names) or self._system.overload()
+                excuse = ""
+                if not settled:
+                    excuse = self._excuse(*self._system.names) or self._system.overload()
                 self._tell(
                     self._driver.record_settling(settled, detail, now(), state.waits, excuse)
                 )

@@ -91,9 +91,6 @@ class System:
         del nodes
         return ""
 
-    def overload(self) -> str:
-        return ""
-
     async def unreachable(self) -> str | None:
         return None
 

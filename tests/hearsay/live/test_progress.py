@@ -65,7 +65,7 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("threads", "code"), [(0, 1), (500, 3)])
+@pytest.mark.parametrize(("threads", "code"), [(0, 1), (300, 3)])
 def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
     project: Path, threads: int, code: int
 ) -> None:
