@@ -20,7 +20,6 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.loading import load, names_code
-from hearsay.base.names import PPM
 from hearsay.base.operating_system import require_linux
 from hearsay.base.spelling import choose_from, not_one_of
 from hearsay.judging.asked import with_promise
@@ -29,12 +28,9 @@ from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.faults.clock import DriftClock
 from hearsay.nemesis.links.switch.hosts import why_no_hosts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
-from hearsay.nemesis.target import All
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.resolve import (
     place_in,
@@ -79,8 +75,6 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
                 " cannot reach; make a live run",
             )
         require_machine(machine_settings(options.machine, options.seed))
-    if options.clock_speed > 1:
-        _require_fast_clocks(system)
     if system.network == "hosts":
         if not options.deterministic and (obstacle := why_no_hosts()) is not None:
             raise EnvironmentFailure(f"--network hosts: {obstacle}")
@@ -92,14 +86,6 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     options = replace(options, inspector=_inspector_of(system), stall_max_s=system.stall_max_s)
     inspector_class(options)  # A mistake in its name must not show only when the run is over.
     return system, with_promise(options, system.promises)
-
-
-def _require_fast_clocks(system: System) -> None:
-    if why := catalogue_of(system).obstacle(fast := DriftClock(All(), PPM)):
-        raise BadOption("--clock-speed", why)
-    if not system.campaign.allows(kind_of(fast)):
-        why = f"{type(system).__name__} does not claim to survive {kind_of(fast)}"
-        raise BadOption("--clock-speed", why)
 
 
 def load_catalogue(options: RunOptions) -> Catalogue:

@@ -229,7 +229,6 @@ def _system(
         workload=chosen.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
-        clock_speed=options.clock_speed,
         client_processes=options.client_processes,
         concurrency=options.concurrency,
         messages=run.messages,

@@ -74,7 +74,6 @@ class LiveSystem:
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
-        clock_speed: int = 1,
         client_processes: int = 1,
         concurrency: int = 1,
         messages: Path = Path(os.devnull),
@@ -90,7 +89,6 @@ class LiveSystem:
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
-            clock_speed: How many times as fast as true time the nodes' clocks run.
             client_processes: If it is above 1, the clients run in so many child processes.
             concurrency: The number of clients, which these share.
             messages: The file for the record of all messages, if they pass a router.
@@ -124,7 +122,7 @@ class LiveSystem:
         self.events: Final = EventWatch(directory, self.logs, self.nodes.leader, self.nodes.runs)
         self.nodes.on_start = self.events.started
         self._alarms = LogWatch(self.logs, system.logs.alarms)
-        self._attach(faults, rng, clock_speed)
+        self._attach(faults, rng)
         self._remote_clients = (
             ClientProcesses(self.guarded, client_processes, concurrency)
             if client_processes > 1
@@ -145,14 +143,14 @@ class LiveSystem:
         """Return the node to which each port of a proxy leads."""
         return self._network.links.targets() if isinstance(self._network, Proxies) else {}
 
-    def _attach(self, faults: Collection[Fault], rng: random.Random, clock_speed: int) -> None:
+    def _attach(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)
         self._operator = operator = Operator(nodes)
         self.disks = Disks(
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
-        clocks = Clocks(self.names, faults, clock_speed)
+        clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         stations = [self._network] if isinstance(self._network, Stations) else []
         nodes.attachments = (operator, self.disks, self._supervisors, *stations)

@@ -58,7 +58,6 @@ class AllowedRange:
 LIMITS: Final[Mapping[str, AllowedRange]] = {
     "nodes": AllowedRange(1, NODES_MAX),
     "at-once": AllowedRange(1, 9),
-    "clock-speed": AllowedRange(1, 10),
     "concurrency": AllowedRange(1, 1_000),
     "client-processes": AllowedRange(1, 64),
     "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),

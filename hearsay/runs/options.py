@@ -203,16 +203,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
         ),
     ] = None
-    clock_speed: Annotated[
-        int,
-        RunOption(
-            help="Let the clocks of all nodes run this many times as fast, so that time-outs and "
-            "failovers come sooner.",
-            only_live=True,
-            group=FAULTS,
-            metavar="N",
-        ),
-    ] = 1
     time_s: Annotated[
         float,
         RunOption(

@@ -39,11 +39,9 @@ _POLL_INTERVAL_S: Final = 0.05
 class Clocks:
     """The ``ClockControl`` of a live run in which the ``planned`` faults may be injected."""
 
-    def __init__(self, names: Iterable[NodeId], planned: Iterable[Fault], speed: int = 1) -> None:
-        """All clocks run ``speed`` times as fast as true time, whatever else is wrong with them."""
+    def __init__(self, names: Iterable[NodeId], planned: Iterable[Fault]) -> None:
         conditions = [fault.condition() for fault in planned if isinstance(fault, ClockFault)]
-        is_needed = conditions or speed > 1
-        self._clocks = {name: NodeClock(name, conditions, speed) for name in names if is_needed}
+        self._clocks = {name: NodeClock(name, conditions) for name in names if conditions}
 
     def handlers(self, node: Node) -> Sequence[Handler]:
         return self._clocks[NodeId(node.name)].handlers if self._clocks else ()
@@ -67,10 +65,10 @@ class NodeClock:
         handlers: What its supervisor needs.
     """
 
-    def __init__(self, node: str, planned: Iterable[ClockCondition], speed: int = 1) -> None:
+    def __init__(self, node: str, planned: Iterable[ClockCondition]) -> None:
         """Prepare for the ``planned`` conditions."""
         self._node = node
-        self._deviation = Deviation((speed - 1) * PPM, monotonic_ns())
+        self._deviation = Deviation()
         self._leased = LeasedTime(self._deviation)
         may_slow_down = any(isinstance(each, Drifting) and each.ppm < 0 for each in planned)
         deadlines = Deadlines(self._leased, may_slow_down=may_slow_down)

@@ -366,13 +366,11 @@ class Setting:
 class Deviation:
     """The conditions of one clock.  It keeps what bumps and drifts have added, once they end."""
 
-    def __init__(self, ppm: int = 0, now: int = 0) -> None:
-        """From ``now`` on, the clock is always ``ppm`` too fast."""
+    def __init__(self) -> None:
         self.imposed: list[ActiveCondition] = []
-        self._ppm = ppm
         self._bumped_ns = 0
         self._gained_ns = 0
-        self._changed = now
+        self._changed = 0
 
     def impose(self, condition: ClockCondition, now: int) -> None:
         self._advance(now)
@@ -389,7 +387,7 @@ class Deviation:
     def at(self, now: int) -> Setting:
         """Return the setting at ``now``, or at the latest change if that is later."""
         now = max(now, self._changed)
-        wall_ns, ppm = self._bumped_ns, self._ppm
+        wall_ns, ppm = self._bumped_ns, 0
         causes: list[ActiveCondition] = []
         jumps: list[int] = []
         for imposed in self.imposed:

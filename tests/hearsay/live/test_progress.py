@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 import shutil
-from operator import sub
 from pathlib import Path
 
 import pytest
@@ -62,38 +60,6 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     said, _ = run(project, "--faults none --time 3 --timeout 5s", code)
     assert "longest stall" in said
     assert ("n0: compacting" in said) == bool(code)
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize(("threads", "code"), [(0, 1), (300, 3)])
-def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
-    project: Path, threads: int, code: int
-) -> None:
-    waiting = (
-        f"for _ in range({threads}):\n"
-        "    threading.Thread(target=threading.Event().wait, args=(3600,)).start()\n"
-    )
-    edit(project / "server.py", "asyncio.run(", f"import threading\n{waiting}asyncio.run(")
-    never = (
-        "    def unsettled(self, nodes):\n"
-        "        return 'it lags' if (nodes[0].directory / 'store.log').read_text() else None\n\n"
-    )
-    edit(project / "system.py", "    def command(", f"{never}    def command(")
-    said, _ = run(project, "--faults none --time 2 --timeout 30s --clock-speed 2", code)
-    assert ("Hearsay has slowed down n0" in said) == bool(threads)
-
-
-@pytest.mark.parametrize("speed", [1, 5])
-def test_fast_clocks_gain_on_true_time_and_raise_no_alarm(project: Path, speed: int) -> None:
-    # The kernel reports its uptime in a file, which no wrong clock touches.
-    clocks = "time.monotonic(), Path('/proc/uptime').read_text().split()[0]"
-    edit(project / "server.py", SERVE, f"{SERVE}            print('now', {clocks}, flush=True)\n")
-    edit(project / "server.py", "import json", "import json, time")
-    _, made = run(project, f"--faults none --time 3 --clock-speed {speed}", 0)
-    log = made.logs()["n0"]
-    first, *_, last = (map(float, it) for it in re.findall(r"now (\S+) (\S+)", log.read_text()))
-    shown, true = map(sub, last, first)
-    assert round(shown / true) == speed
 
 
 def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Path) -> None:

@@ -31,7 +31,6 @@ EVERY = RunOptions(
     at_once=2,
     at_events=True,
     fault_time="2s..3s",
-    clock_speed=2,
     schedule="faults.toml",
     time_s=12.5,
     concurrency=7,
