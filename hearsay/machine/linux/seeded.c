@@ -56,6 +56,52 @@ long seeded_bytes(void *buffer, unsigned long size)
 	return size;
 }
 
+/* ---- Clocks ---- */
+
+/* The latest time that any program has read. The next call that takes time catches up with it. */
+static u64 last_reading;
+
+static u64 now_without_cost(void)
+{
+	guard(irqsave)();
+	return ktime_get_ns();
+}
+
+static struct clock_slot *slot_in(unsigned long shared_page)
+{
+	return (void *)(shared_page + CLOCK_SLOT_OFFSET);
+}
+
+void seeded_show_time(unsigned long shared_page)
+{
+	struct clock_slot *slot = slot_in(shared_page);
+	u64 now = now_without_cost();
+
+	slot->monotonic = max3((u64)slot->monotonic, last_reading, now);
+	slot->wall_offset = ktime_mono_to_real(0);
+	slot->limit = now + CLOCK_LEAD_MAX_NS;
+}
+
+void seeded_link_vdso(void *page)
+{
+	for (void *at = page; at <= page + PAGE_SIZE - 8; at++)
+		if (get_unaligned((u64 *)at) == CLOCK_SLOT_MARK)
+			put_unaligned(STUB_DATA + CLOCK_SLOT_OFFSET, (u64 *)at);
+}
+
+/* Count the caller's readings, and return how far they are ahead of the kernel's clock. */
+static u64 count_readings(int call)
+{
+	u64 now = now_without_cost();
+
+	last_reading = max3((u64)slot_in(current->mm->context.id.stack)->monotonic, last_reading, now);
+	if (call == __NR_clock_gettime || call == __NR_gettimeofday) {
+		last_reading += CLOCK_READ_NS;
+		current->se.sum_exec_runtime += CLOCK_READ_NS; /* The clocks of processor time. */
+	}
+	return last_reading - now;
+}
+
 /* ---- The cost of system calls ---- */
 
 #define FREE_CALLS_MAX 10000 /* More of them in a row are polling, which must let time pass. */
@@ -105,15 +151,17 @@ int seeded_charge(struct uml_pt_regs *regs)
 {
 	static unsigned long free_calls;
 	int call = UPT_SYSCALL_NR(regs);
+	u64 lead_ns;
 
 	calls++;
 	if (is_global_init(current)) /* It only watches. */
 		return 0;
+	lead_ns = count_readings(call);
 	if (!is_free(regs))
 		free_calls = 0;
 	else if (++free_calls < FREE_CALLS_MAX)
 		return 0;
-	ndelay(call_ns / 2 + draw(&timing) % (call_ns + 1));
+	ndelay(lead_ns + call_ns / 2 + draw(&timing) % (call_ns + 1));
 	if (call == __NR_fsync || call == __NR_fdatasync) {
 		sleep_us(sync_us / 2 + draw(&timing) % (sync_us + 1));
 	} else if (stall_every && draw(&timing) % stall_every == 0) {
@@ -139,30 +187,6 @@ void seeded_poked(void)
 		kill_cad_pid(SIGUSR1, 1);
 	}
 	calls_before = calls;
-}
-
-/* ---- Clocks ---- */
-
-static u64 now_without_cost(u64 (*clock)(void))
-{
-	guard(irqsave)();
-	return clock();
-}
-
-void seeded_show_time(unsigned long shared_page)
-{
-	struct clock_slot *slot = (void *)(shared_page + CLOCK_SLOT_OFFSET);
-	u64 now = now_without_cost(ktime_get_ns);
-
-	if (slot->monotonic != now)
-		*slot = (struct clock_slot){ now, now_without_cost(ktime_get_real_ns), 0 };
-}
-
-void seeded_link_vdso(void *page)
-{
-	for (void *at = page; at <= page + PAGE_SIZE - 8; at++)
-		if (get_unaligned((u64 *)at) == CLOCK_SLOT_MARK)
-			put_unaligned(STUB_DATA + CLOCK_SLOT_OFFSET, (u64 *)at);
 }
 
 /* ---- Instructions that would tell about the host ---- */

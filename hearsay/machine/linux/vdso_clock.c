@@ -13,18 +13,20 @@ long __vdso_time(long *seconds);
 
 static inline __attribute__((always_inline)) long read_clock(unsigned int clock, long *parts)
 {
+	int is_in_slot = clock <= 7 && (WALL_CLOCKS | MONOTONIC_CLOCKS) >> clock & 1;
 	struct clock_slot *slot;
 	unsigned long now;
 	long result;
 
 	asm volatile("movabs %1, %0" : "=r"(slot) : "i"(CLOCK_SLOT_MARK) : "memory");
-	if (clock > 7 || !((WALL_CLOCKS | MONOTONIC_CLOCKS) >> clock & 1) ||
-	    slot->reads >= CLOCK_READS_MAX) {
+	if (!is_in_slot || slot->monotonic >= slot->limit) {
 		asm volatile("syscall" : "=a"(result) : "0"(__NR_clock_gettime), "D"(clock), "S"(parts)
 			     : "rcx", "r11", "memory");
-		return result;
+		if (!is_in_slot)
+			return result;
 	}
-	now = (WALL_CLOCKS >> clock & 1 ? slot->wall : slot->monotonic) + ++slot->reads;
+	slot->monotonic += CLOCK_READ_NS;
+	now = slot->monotonic + (WALL_CLOCKS >> clock & 1 ? slot->wall_offset : 0);
 	parts[0] = now / SECOND;
 	parts[1] = now % SECOND;
 	return 0;

@@ -284,6 +284,22 @@ def test_nodes_can_write_to_tmp_but_change_nothing_outside(project: Path) -> Non
     assert not mark.exists()
 
 
+READINGS = """
+import ctypes, time
+def by_call(parts=(ctypes.c_long * 2)(), call=ctypes.CDLL(None).syscall):
+    call(228, time.CLOCK_MONOTONIC, parts, 0)
+    return parts[0] * 10**9 + parts[1]
+for clocks in ([time.time_ns], [time.process_time_ns], [time.monotonic_ns] * 9 + [by_call] * 2):
+    micros = [read() // 1000 for read in clocks * 200]
+    assert micros == sorted(set(micros)), clocks
+"""
+
+
+def test_each_reading_of_a_clock_is_at_least_a_microsecond_after_the_last(project: Path) -> None:
+    at_start(project, READINGS)
+    say(project, "run", *STORE, "--faults=none", "--time=1", "--machine=call-ns=500", code=0)
+
+
 def test_a_program_that_spins_is_named_and_the_logs_survive(project: Path) -> None:
     at_start(project, "print('here', flush=True)\nwhile True: pass")
     said = say(project, "run", *FAILING, code=4)
