@@ -310,14 +310,14 @@ class Fate(NamedTuple):
         lost: It never arrives.
         copies: The number of times that it arrives.
         late_ns: The time by which it is delayed.
-        how: The ``RpcFaultKind`` that hit the call, such as ``DROP_REPLY``; ``None`` if none did.
+        kinds: The kinds of the ``RpcFault`` conditions that hit the call.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 
     lost: bool = False
     copies: int = 1
     late_ns: int = 0
-    how: RpcFaultKind | None = None
+    kinds: tuple[RpcFaultKind, ...] = ()
     status: int = 0
 
 
@@ -327,8 +327,9 @@ UNHARMED: Final = Fate()
 def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw) -> Fate:
     """Decide at random what happens to one call of ``method`` on a link with these conditions.
 
-    The conditions are tried in order, and only the first one that hits the call applies.
+    The effects of all conditions that hit the call add up; a call that one of them loses is lost.
     """
+    total = UNHARMED
     for condition in conditions:
         match condition:
             case Lossy(duplication=twice):
@@ -339,19 +340,33 @@ def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw
                 fate = _hit_by_rpc_fault(condition, method, draw)
             case _:
                 assert_never(condition)
-        if fate != UNHARMED:
+        if fate.lost:
             return fate
-    return UNHARMED
+        total = _combined(total, fate)
+    return total
 
 
 def fate_of_reply(conditions: Sequence[CallCondition], draw: Draw) -> Fate:
     """Decide at random what happens to one reply on a link with these conditions."""
+    total = UNHARMED
     for condition in conditions:
         if isinstance(condition, Lossy):
             fate = _fate_under(condition, draw)
-            if fate != UNHARMED:
+            if fate.lost:
                 return fate
-    return UNHARMED
+            total = _combined(total, fate)
+    return total
+
+
+def _combined(first: Fate, second: Fate) -> Fate:
+    """Add up two effects on a call that neither loses."""
+    copies, late_ns = max(first.copies, second.copies), first.late_ns + second.late_ns
+    kinds = first.kinds + second.kinds
+    if RpcFaultKind.REORDER in kinds and (late_ns or copies > 1):
+        # The next call would release it before its delay is over, so it waits the longest time.
+        kinds = tuple(kind for kind in kinds if kind is not RpcFaultKind.REORDER)
+        late_ns += OVERTAKEN_MAX_NS
+    return Fate(copies=copies, late_ns=late_ns, kinds=kinds)
 
 
 def _fate_under(lossy: Lossy, draw: Draw) -> Fate:
@@ -370,15 +385,15 @@ def _hit_by_rpc_fault(rpc_fault: RpcFault, method: str, draw: Draw) -> Fate:
     how = rpc_fault.how
     match how:
         case RpcFaultKind.DROP_REQUEST:
-            return Fate(lost=True, how=how)
+            return Fate(lost=True, kinds=(how,))
         case RpcFaultKind.DROP_REPLY | RpcFaultKind.REORDER:
-            return Fate(how=how)
+            return Fate(kinds=(how,))
         case RpcFaultKind.DUPLICATE:
-            return Fate(copies=2, how=how)
+            return Fate(copies=2, kinds=(how,))
         case RpcFaultKind.DELAY:
-            return Fate(late_ns=int(rpc_fault.latency_ns * draw()), how=how)
+            return Fate(late_ns=int(rpc_fault.latency_ns * draw()), kinds=(how,))
         case RpcFaultKind.FAIL:
-            return Fate(lost=True, how=how, status=rpc_fault.status)
+            return Fate(lost=True, kinds=(how,), status=rpc_fault.status)
         case _:
             assert_never(how)
 
@@ -425,6 +440,7 @@ _SAID: Final = (
     ("replies_dropped", "dropped", "reply"),
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
+    ("connections_unidentified", "could not identify the sender of", "connection"),
     # The counters of the simulated network, and of a router:
     ("dropped", "dropped", "message"),
     ("slowed", "slowed", "message"),

@@ -38,6 +38,8 @@ from hearsay.nemesis.links.conditions import (
 )
 
 CUT: Final = Cut()
+UNIDENTIFIED: Final = "an unidentified caller"
+"""The source of a connection that was closed before a proxy could find out who had opened it."""
 UNDER_WAY_S: Final = 0.5
 """A paused node's earlier messages may still arrive for this many seconds after the pause."""
 
@@ -60,6 +62,12 @@ class LinkLayer(ABC):
 
     Every change takes effect before its method returns, and no method suspends. The layer belongs
     to the event loop that runs when it is made.
+
+    Conditions that overlap never weaken each other:
+
+    1. Lifting one delivers nothing early while another may still delay traffic on that link.
+    2. A connection that is broken or refused during a cut, of either direction, carries nothing
+       from then on. Its ends get their resets when the cut is over.
     """
 
     def __init__(self, ends: Collection[str], rng: random.Random) -> None:
@@ -86,7 +94,7 @@ class LinkLayer(ABC):
         return any(
             gate.counts.connections_opened or gate.counts.packets_sent
             for link, gate in self._gates.items()
-            if CLIENTS not in {link.source, link.target}
+            if {CLIENTS, UNIDENTIFIED}.isdisjoint((link.source, link.target))
         )
 
     def expect_silence(self, node: str) -> None:
@@ -131,7 +139,7 @@ class LinkLayer(ABC):
         return evidence_of(condition, self._since(imposed.before))
 
     async def reset(self, links: Collection[Link]) -> Evidence:
-        """Reset all connections that use any of ``links``, so that both sides notice at once.
+        """Reset all connections that use any of ``links``, so that both sides notice.
 
         Return an ``Evidence`` that says how many connections were broken.
         """
@@ -157,7 +165,7 @@ class LinkLayer(ABC):
 
     @abstractmethod
     def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
-        """Lift ``condition`` from ``gates``, and deliver what it has delayed."""
+        """Lift ``condition`` from ``gates``, and deliver what no other one may hold."""
 
     @abstractmethod
     def _reset(self, gates: Sequence[Gate]) -> int:
@@ -222,6 +230,7 @@ class LinkCounts(Struct):
         connections_refused: New connections that the proxy reset at once.
         connections_unheard: Connections opened while this link was cut, and therefore never
             answered.
+        connections_unidentified: Connections accepted from ``UNIDENTIFIED``.
         connections_broken: Connections aborted by a reset or a refusal, or on healing because they
             had lost data.
         connections_deserted: Connections closed at the link's target without its source learning of
@@ -248,6 +257,7 @@ class LinkCounts(Struct):
     connections_opened: int = 0
     connections_refused: int = 0
     connections_unheard: int = 0
+    connections_unidentified: int = 0
     connections_broken: int = 0
     connections_deserted: int = 0
     requests_dropped: int = 0
@@ -360,7 +370,8 @@ class Gate:
                     assert_never(condition)
         if refused:
             self.connections_max = 0
-        self._free_at = 0.0
+        if not self.bytes_per_s:
+            self._free_at = 0.0
         self.piece_max, self.buffer_max = READ_MAX, BUFFER_MAX
         if self.bytes_per_s:
             self.piece_max = max(_PIECE_MIN, min(READ_MAX, self.bytes_per_s // _PIECES_PER_S))
@@ -368,6 +379,11 @@ class Gate:
         self.is_plain = not (
             self.cut or self._slow or self.bytes_per_s or self.split_s or self._severing
         )
+
+    @property
+    def may_hold(self) -> bool:
+        """Whether a condition may hold traffic back.  Until none does, what is held stays held."""
+        return not self.is_plain or bool(self.calls or self.slow_close_s)
 
     def pieces(self, count: int) -> list[int]:
         """Return where each piece of a message of ``count`` bytes ends.

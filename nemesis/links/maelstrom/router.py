@@ -74,7 +74,7 @@ class Router(LinkLayer):
     """Carries the messages of nodes, clients and services, in callbacks of the event loop.
 
     A message takes the link from whoever really sent it, whatever its ``src`` says. It is lost if
-    that link is cut when it departs or when it is due. No fault hits a message that a node sends to
+    that link is cut at any time of its flight. No fault hits a message that a node sends to
     itself, or that is from or to a service.
     """
 
@@ -170,7 +170,7 @@ class Router(LinkLayer):
 
     def _disturb(self, flight: _Flight, gate: Gate, now: float) -> Sequence[_Flight]:
         """Return what the conditions of its link leave of ``flight``."""
-        if gate.is_plain and not gate.calls:
+        if not gate.may_hold:
             return (flight,)
         fate = fate_of_request(gate.calls, "", gate.draw)
         if gate.cut or fate.lost:
@@ -194,11 +194,7 @@ class Router(LinkLayer):
         now = self._loop.time()
         while self._flights and self._flights[0].due <= now:
             flight = heapq.heappop(self._flights)
-            if flight.gate is not None and flight.gate.cut:
-                flight.gate.counts.dropped += 1
-                self._land(flight, has_arrived=False)
-            else:
-                self._land(flight, has_arrived=self.inboxes[flight.message.dest](flight.message))
+            self._land(flight, has_arrived=self.inboxes[flight.message.dest](flight.message))
         self._timer = None
         self._set_timer()
 
@@ -236,11 +232,18 @@ class Router(LinkLayer):
     def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
         for gate in gates:
             gate.impose(condition)
+        flights, self._flights = sorted(self._flights), []
+        for flight in flights:
+            if flight.gate is not None and flight.gate.cut:
+                flight.gate.counts.dropped += 1
+                self._land(flight, has_arrived=False)
+            else:
+                self._flights.append(flight)
 
     def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
         for gate in gates:
             gate.lift(condition)
-        mended = {gate for gate in gates if gate.is_plain and not gate.calls}
+        mended = {gate for gate in gates if not gate.may_hold}
         self._flights = sorted(
             flight._replace(due=flight.undisturbed) if flight.gate in mended else flight
             for flight in self._flights

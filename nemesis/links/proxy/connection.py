@@ -257,13 +257,13 @@ class _Pipe:
 
     def desert(self) -> None:
         """Make the connection half-open: reset the receiver's socket, but not the sender's."""
-        if self._sink.closed or self.swallows:
+        if self._sink.closed or self.deserted:
             return
         self.gate.counts.connections_deserted += 1
         self.deserted = True
         self._connection.damaged = True
-        self._sink.abort()
         self.drop_held()
+        self.release()
 
     def forget(self) -> None:
         """Drop the buffered data, and cancel the timer that would have sent it."""
@@ -272,8 +272,11 @@ class _Pipe:
         self._set_timer(None)
 
     def release(self) -> None:
-        """Deliver all buffered data now, because the condition that delayed it was lifted."""
-        self._held = deque((0.0, item) for _, item in self._held)
+        """Deliver what no condition withholds any more: buffered data, or a half-open reset."""
+        if self.deserted and not self.gate.cut:
+            self._sink.abort()
+        if not self.gate.may_hold:
+            self._held = deque((0.0, item) for _, item in self._held)
         self.flush()
 
 
@@ -397,8 +400,8 @@ class Connection:
         self._take_from_relay()
 
     def release(self) -> None:
-        """Deliver all buffered data now, because the conditions that delayed it were lifted."""
-        if self.relay is not None:
+        """Deliver the buffered data that no remaining condition may delay."""
+        if self.relay is not None and not (self.forward.gate.calls or self.backward.gate.calls):
             self.relay.let_all_go()
             self._take_from_relay()
         self.forward.release()
@@ -426,6 +429,12 @@ class Connection:
         outgoing.end(ending)
         if self._near.closed and self._far.closed:
             self._end()
+
+    def mute(self) -> None:
+        """Carry nothing more in either direction, but tell neither end."""
+        self.forward.drop()
+        self.backward.drop()
+        self.drop_held()
 
     def close_if_done(self) -> None:
         """Close both sockets once each side has been told that the other closed."""

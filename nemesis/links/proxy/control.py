@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import random
 import socket
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from typing import Final, TypeAlias, assert_never
 
-from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import (
+    CallCondition,
     Condition,
     Crowded,
     Cut,
@@ -25,7 +26,7 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.layer import Gate, LinkLayer
+from hearsay.nemesis.links.layer import UNIDENTIFIED, Gate, LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.tcp import Listener, Proxy
 from hearsay.system_under_test.multiplexed import Multiplexed
@@ -33,8 +34,8 @@ from hearsay.system_under_test.multiplexed import Multiplexed
 MAIN: Final = ""
 """The default name of a node's port ("service"), for nodes that listen on only one."""
 
-Opener: TypeAlias = Callable[[socket.socket], str | None]
-"""A function that returns which node opened an accepted socket, or ``None`` if unknown."""
+Opener: TypeAlias = Callable[[socket.socket], str]
+"""Returns who opened an accepted socket: a node, ``CLIENTS`` or ``UNIDENTIFIED``."""
 
 
 class ProxyLayer(LinkLayer):
@@ -48,6 +49,8 @@ class ProxyLayer(LinkLayer):
     A node may have several services, each at a port of its own; they share the links of their node.
     If nodes exchange addresses, each service needs an address that is the same for all callers
     (``shared_address``). The layer then finds out who is connecting, and uses that caller's proxy.
+    A caller that has already closed its socket may be anybody, so its connection gets the
+    conditions of all links to its target.
 
     After a ``Cut`` no byte is passed on, whether it was buffered here or arrives later.  The
     receiver may still read what the operating system accepted before the cut: the content of its
@@ -96,7 +99,8 @@ class ProxyLayer(LinkLayer):
                         lines = has_lines and link.source != CLIENTS
                         proxy = Proxy(gate, back, multiplexed, listens=listens, has_lines=lines)
                         self._proxies[link, service] = proxy
-                for node in self._nodes if opener is not None else ():
+            for node in self._nodes if opener is not None else ():
+                for service in services:
                     self._share(node, service, rng)
         except BaseException:  # After any error: no listener may outlive a failed start.
             self.close()
@@ -106,13 +110,31 @@ class ProxyLayer(LinkLayer):
         """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
         alone = Link(node, node)
         self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
+        anybody = Link(UNIDENTIFIED, node)
+        forward = self._gates.setdefault(anybody, Gate(anybody, rng))
+        backward = Gate(Link(node, UNIDENTIFIED), rng)
+        self._proxies[anybody, service] = Proxy(forward, backward, listens=False)
         admit = partial(self._admit, node, service)
         self._shared[node, service] = Listener(f"the port {service!r} of {node}", admit)
 
     def _admit(self, target: str, service: str, accepted: socket.socket) -> None:
         assert self._opener is not None
-        source = self._opener(accepted) or CLIENTS
-        self._proxies[Link(source, target), service].admit(accepted)
+        link = Link(self._opener(accepted), target)
+        if link.source == UNIDENTIFIED:
+            self._gates[link].counts.connections_unidentified += 1
+        self._proxies[link, service].admit(accepted)
+
+    async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        await super().impose({*links, *self._unidentified(links, condition)}, condition)
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        return await super().lift({*links, *self._unidentified(links, condition)}, condition)
+
+    def _unidentified(self, links: Collection[Link], condition: Condition) -> set[Link]:
+        """Return the links of unidentified callers that must get ``condition`` with ``links``."""
+        if isinstance(condition, CallCondition):  # It might repeat a client's request.
+            return set()
+        return {Link(UNIDENTIFIED, link.target) for link in links} & self._gates.keys()
 
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
@@ -130,7 +152,7 @@ class ProxyLayer(LinkLayer):
         """Return the node behind each port on which the layer listens."""
         ports = {shared.address[1]: node for (node, _), shared in self._shared.items()}
         for (link, service), proxy in self._proxies.items():
-            if link.source != link.target and self._listens(link, service):
+            if link.source not in (link.target, UNIDENTIFIED) and self._listens(link, service):
                 ports[proxy.address[1]] = link.target
         return ports
 
@@ -188,7 +210,7 @@ class ProxyLayer(LinkLayer):
                 assert_never(condition)
 
     def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
-        """Lift ``condition``, and deliver delayed data now.
+        """Lift ``condition``, and deliver the data that no other one may delay.
 
         A connection is reset if it lost data, or if it was opened or closed at one end during a
         cut; other connections stay open.

@@ -15,6 +15,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.links.layer import UNIDENTIFIED
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.ports import sockets_of
 
@@ -96,6 +98,7 @@ def _unix_ends() -> Iterator[tuple[int, int]]:
 # accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
 
 _ANY_COOKIE: Final = b"\xff" * 8
+_STATE_AT: Final = 1
 _INODE_AT: Final = 68
 """The byte offset of the inode in a netlink answer: the last field of ``inet_diag_msg``."""
 
@@ -114,21 +117,26 @@ class Openers:
         self._known: dict[tree.TreeProcess, str] = {}
         self._owners: dict[int, str] = {}
 
-    def __call__(self, accepted: socket.socket) -> str | None:
-        """Return the node that opened a loopback connection, or ``None`` if no node did.
+    def __call__(self, accepted: socket.socket) -> str:
+        """Return the node that opened a loopback connection, or ``CLIENTS`` if no node did.
 
-        ``accepted`` is our end of the connection.
+        ``accepted`` is our end of the connection. Linux does not tell who had a socket that is
+        closed; the result is then ``UNIDENTIFIED``.
         """
-        inode = _inode_of_other_end(accepted)
-        if inode is None:
-            return None
-        found = self._owners.get(inode) or self._owner(inode)
-        if found is None and inode not in sockets_of(os.getpid()):
-            self._known = {
-                member: node for node, root in self._roots().items() for member in tree.living(root)
-            }
-            found = self._owner(inode)
-        return found
+        inode, _ = _other_end(accepted)
+        if not inode:
+            return UNIDENTIFIED
+        if found := self._owners.get(inode) or self._owner(inode):
+            return found
+        if inode in sockets_of(os.getpid()):
+            return CLIENTS
+        self._known = {
+            member: node for node, root in self._roots().items() for member in tree.living(root)
+        }
+        if found := self._owner(inode):
+            return found
+        # A node may have closed the socket while we were looking for it.
+        return CLIENTS if _other_end(accepted) == (inode, _ESTABLISHED) else UNIDENTIFIED
 
     def _owner(self, inode: int) -> str | None:
         self._owners = {}
@@ -138,19 +146,19 @@ class Openers:
         return self._owners.get(inode)
 
 
-def _inode_of_other_end(accepted: socket.socket) -> int | None:
-    """Ask Linux for the inode of the socket that connected to ``accepted``."""
+def _other_end(accepted: socket.socket) -> tuple[int, int]:
+    """Return the inode (0 if closed) and TCP state of the socket that connected to ``accepted``."""
     try:
         ends = accepted.getpeername(), accepted.getsockname()
     except OSError:
-        return None  # The connection is over.
+        return 0, 0  # The connection is over.
     ports = struct.pack(">HH", ends[0][1], ends[1][1])
     hosts = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in ends)
     question = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
     for answer in ask_kernel(question + ports + hosts + bytes(4) + _ANY_COOKIE):
         (inode,) = struct.unpack_from("=I", answer, _INODE_AT)
-        return int(inode) or None
-    return None  # There is no such socket any more.
+        return inode, answer[_STATE_AT]
+    return 0, 0  # There is no such socket any more.
 
 
 # --------------------------------------------------------------------------------------

@@ -251,12 +251,12 @@ class ConnectionRelay:
         return (self._server if to_server else self._client).drop_waiting() or bool(lost)
 
     def _hold(self, fate: Fate, go: Callable[[], None], *, to_server: bool = True) -> None:
-        if fate.how is RpcFaultKind.REORDER:
+        if RpcFaultKind.REORDER in fate.kinds:
             self._forward.counts.requests_overtaken += 1
             due = self._now + OVERTAKEN_MAX_NS / 1e9
         else:
             due = self._now + fate.late_ns / 1e9
-        self._waiting.append(_Waiting(due, fate.how is RpcFaultKind.REORDER, to_server, go))
+        self._waiting.append(_Waiting(due, RpcFaultKind.REORDER in fate.kinds, to_server, go))
 
     # --- requests ----------------------------------------------------------------------
 
@@ -267,10 +267,8 @@ class ConnectionRelay:
             counts.requests_failed += 1
         elif fate.lost:
             counts.requests_dropped += 1
-        elif fate.copies > 1:
-            counts.requests_repeated += 1
-        elif fate.late_ns:
-            counts.requests_delayed += 1
+        counts.requests_repeated += fate.copies > 1
+        counts.requests_delayed += fate.late_ns > 0
         return fate
 
     def _request_headers(self, frame: HeadersFrame) -> None:
@@ -292,12 +290,12 @@ class ConnectionRelay:
             self._send(stream, call)
             return call
         fate = self._request_fate(method)
-        call.reply_lost = fate.how is RpcFaultKind.DROP_REPLY
+        call.reply_lost = RpcFaultKind.DROP_REPLY in fate.kinds
         if fate.status:
             self._fail(call, fate.status)
         elif not fate.lost:
             for number in (stream, *(0 for _ in range(fate.copies - 1))):
-                if fate.late_ns or fate.how is RpcFaultKind.REORDER:
+                if fate.late_ns or RpcFaultKind.REORDER in fate.kinds:
                     self._send_later(fate, number, call)
                 else:
                     self._send(number, call)
@@ -392,11 +390,11 @@ class ConnectionRelay:
             for _ in range(fate.copies - 1):
                 self._copies += 1
                 copies.append(self._multiplexed.renumber(request, COPY + self._copies))
-            if fate.how is RpcFaultKind.DROP_REPLY:
+            if RpcFaultKind.DROP_REPLY in fate.kinds:
                 shared.replies_lost.add(request.number)
             if fate.status:
                 failed.append(self._multiplexed.failure(request.number, fate.status, DETAILS))
-            elif fate.late_ns or fate.how is RpcFaultKind.REORDER:
+            elif fate.late_ns or RpcFaultKind.REORDER in fate.kinds:
                 self._hold(fate, partial(self._pass_on, flow, copies))
             elif not fate.lost:
                 passed += copies

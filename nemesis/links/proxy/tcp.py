@@ -93,20 +93,17 @@ class Proxy:
         """Break the newest connections that exceed the link's limit, ``connections_max``."""
         if self.forward.connections_max is not None:
             for connection in tuple(self._connections)[self.forward.connections_max :]:
-                if not connection.must_be_silent:
-                    self._break(connection)
+                self._break(connection)
 
     def tell_calls_apart(self) -> None:
         """Break connections that are forwarded as raw bytes, so that clients open new ones.
 
         Dropping or delaying a single RPC requires parsing the traffic, and parsing can start only
-        at a connection's first byte. If the link is cut or half-open, the connections stay until
-        that fault ends.
+        at a connection's first byte.
         """
         for connection in self._each():
             if connection.relay is None:
-                connection.damaged = True
-                self._mend(connection)
+                self._break(connection)
 
     def swallow_pending(self) -> None:
         """Read and drop the data that is waiting in the sockets, just before a cut is lifted.
@@ -128,13 +125,10 @@ class Proxy:
         A connection is *damaged* if bytes may be missing from its stream, so that it cannot go on.
         """
         for connection in self._each():
-            self._mend(connection)
-
-    def _mend(self, connection: Connection) -> None:
-        if not connection.damaged:
-            connection.release()
-        elif not connection.must_be_silent:
-            self._break(connection)
+            if connection.damaged and not connection.must_be_silent:
+                self._break(connection)
+            else:
+                connection.release()
 
     def reset(self) -> int:
         """Reset all connections, and return how many there were. New ones are still accepted."""
@@ -158,8 +152,11 @@ class Proxy:
         yield from tuple(self._connections)
 
     def _break(self, connection: Connection) -> None:
-        self.forward.counts.connections_broken += 1
-        connection.abort()
+        if connection.must_be_silent:
+            connection.mute()  # Now it is damaged, and so is reset when the silence ends.
+        else:
+            self.forward.counts.connections_broken += 1
+            connection.abort()
 
     def admit(self, accepted: socket.socket) -> None:
         """Connect ``accepted`` to the target, or refuse it if ``connections_max`` is reached."""
@@ -167,8 +164,9 @@ class Proxy:
         forward.counts.connections_opened += 1
         most = forward.connections_max
         silent = forward.cut or backward.cut
-        if most is not None and len(self._connections) >= most and not silent:
-            forward.counts.connections_refused += 1
+        is_refused = most is not None and len(self._connections) >= most
+        forward.counts.connections_refused += is_refused
+        if is_refused and not silent:
             refuse(accepted)
             return
         if silent:
@@ -182,6 +180,8 @@ class Proxy:
             accepted, forward, backward, self._scratch, self._forget, relay=relay
         )
         self._connections[connection] = None
+        if is_refused:
+            connection.mute()
         connection.open(self._target)
 
     def _forget(self, connection: Connection) -> None:

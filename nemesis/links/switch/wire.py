@@ -100,16 +100,15 @@ class Wire:
         """Clean up after a condition has ended, as far as the remaining ones allow."""
         if self.gate.cut:
             return
-        self.release(float("inf"))
-        self.thin_out()
-        self.back.thin_out()
+        if not self.gate.may_hold:
+            self.release(float("inf"))
         lost, self._lost = self._lost, {}
         for packet in lost.values():
             self._pass(packet, now)
 
     def thin_out(self) -> None:
         """Break the newest connections that exceed the link's limit, ``connections_max``."""
-        if (most := self.gate.connections_max) is not None and not self._must_be_silent:
+        if (most := self.gate.connections_max) is not None:
             for ports in self._opened()[most:]:
                 self._break(ports)
 
@@ -122,7 +121,7 @@ class Wire:
 
     def desert(self) -> None:
         """Make all connections half-open: reset them at the target, and do not tell the source."""
-        for ports in () if self.gate.cut else tuple(self.streams):
+        for ports in tuple(self.streams):
             self.gate.counts.connections_deserted += 1
             self.back.abort(ports[::-1])
             _remember(self.broken, ports, True, STREAMS_MAX)
@@ -174,7 +173,7 @@ class Wire:
             return True
         if ports not in self.broken:
             return True
-        if self.broken[ports] and self.gate.half_open:
+        if self._must_be_silent or (self.broken[ports] and self.gate.half_open):
             self._drop(segment)
         elif not segment.flags & RST:
             self._answer(reset_for(segment))
@@ -221,14 +220,18 @@ class Wire:
         """Reset a connection at the link's source."""
         _remember(self.broken, ports, False, STREAMS_MAX)
         stream = self.streams.pop(ports, None)
-        if stream is not None and stream.last is not None:
+        if stream is None or stream.last is None:
+            return
+        if self._must_be_silent:
+            self._keep(stream.last)  # To be answered with a reset when the cut ends.
+        else:
             self._outbox.append((self.gate.link.source, reset_for(stream.last)))
 
     # --- delays and losses -----------------------------------------------------------
 
     def _forward(self, packet: Packet, now: float) -> None:
         gate = self.gate
-        if gate.is_plain and not (gate.calls or gate.slow_close_s):
+        if not gate.may_hold:
             self._outbox.append((gate.link.target, packet.frame))
             return
         # One frame of 64 KiB would block a narrow link for long, and a late FIN its own data.
@@ -337,8 +340,9 @@ class Fabric:
         for gate in gates:
             gate.lift(condition)
         for wire in self._wires_of(gates):
-            wire.mend(now)
-            self._watch(wire)
+            for direction in (wire, wire.back):  # A cut withholds the resets of both.
+                direction.mend(now)
+                self._watch(direction)
 
     def reset(self, gates: Sequence[Gate]) -> int:
         """Break the connections that use any of ``gates``; return how many there were."""

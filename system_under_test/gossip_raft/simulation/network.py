@@ -12,7 +12,6 @@ from hearsay.base.names import MS, NodeId
 from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 from hearsay.nemesis.links.conditions import (
     OVERTAKEN_MAX_NS,
-    UNHARMED,
     Condition,
     Cut,
     Flapping,
@@ -254,17 +253,16 @@ class SimulatedNetwork:
             return
         fate = fate_of_request(impairment.meddled, method, self._random)
         waiting = list(impairment.waiting)
-        if fate != UNHARMED:
-            assert fate.how is not None, "a request that a fault hit must record how it was hit"
-            route.did[fate.how.value] += fate.how is not RpcFaultKind.DROP_REPLY
+        for kind in fate.kinds:
+            route.did[kind.value] += kind is not RpcFaultKind.DROP_REPLY
+        if RpcFaultKind.DROP_REPLY in fate.kinds:
+            self._unanswered.add((message.source, message.target, message.request))
         if fate.status:
             self._scheduler.at(now + 2 * route.base, self._fail, message)
-        elif fate.how is RpcFaultKind.REORDER:
+        elif RpcFaultKind.REORDER in fate.kinds:
             impairment.waiting.append(message)
             self._scheduler.at(now + OVERTAKEN_MAX_NS, self._wait_no_more, (route, message))
         elif not fate.lost:
-            if fate.how is RpcFaultKind.DROP_REPLY:
-                self._unanswered.add((message.source, message.target, message.request))
             if type(message.body) not in FROM_CLIENTS:
                 copies = max(copies, fate.copies)
             self._transmit(route, message, copies, later + fate.late_ns)

@@ -8,6 +8,8 @@ import sys
 
 import pytest
 
+from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.links.layer import UNIDENTIFIED
 from hearsay.nemesis.links.proxy.peers import Openers
 
 pytestmark = pytest.mark.live
@@ -34,17 +36,32 @@ def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
         ):
             openers = Openers(lambda: {"n0": node.pid, "n1": other.pid})
             accepted = [server.accept()[0] for _ in range(2)]
-            assert sorted(map(str, map(openers, accepted))) == ["n0", "n1"]
+            assert sorted(map(openers, accepted)) == ["n0", "n1"]
             with socket.create_connection(("127.0.0.1", port)) as ours:
                 accepted.append(server.accept()[0])
-                assert openers(accepted[-1]) is None
+                assert openers(accepted[-1]) == CLIENTS
                 del ours
-            assert openers(accepted[-1]) is None, "it is closed"
+            assert openers(accepted[-1]) == UNIDENTIFIED, "it is closed"
             for process in (node, other):
                 assert process.stdin is not None
                 process.stdin.close()
         for each in accepted:
             each.close()
+
+
+@pytest.mark.parametrize(("closes", "opener"), [(False, CLIENTS), (True, UNIDENTIFIED)])
+def test_a_socket_that_is_closed_during_the_search_is_not_taken_for_a_clients(
+    opener: str, *, closes: bool
+) -> None:
+    def roots() -> dict[str, int]:
+        if closes:
+            caller.communicate()
+        return {}
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        command = [sys.executable, "-c", DIALS, str(server.getsockname()[1])]
+        with subprocess.Popen(command, stdin=subprocess.PIPE) as caller, server.accept()[0] as end:
+            assert Openers(roots)(end) == opener
 
 
 def test_one_look_at_a_node_serves_a_burst_of_connections(monkeypatch: pytest.MonkeyPatch) -> None:

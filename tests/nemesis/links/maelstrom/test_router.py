@@ -161,3 +161,12 @@ async def test_only_a_cut_counts_without_traffic(
     with cluster_in(tmp_path) as cluster:
         await cluster.router.impose(N0_TO_N1, condition)
         assert (await cluster.router.lift(N0_TO_N1, condition)).effect is counts
+
+
+async def test_a_delay_does_not_carry_a_message_over_a_cut(tmp_path: Path) -> None:
+    with cluster_in(tmp_path) as cluster:
+        await cluster.router.impose(N0_TO_N1, Slow(Nanos(HOUR_S * SECOND)))
+        cluster.send("n0", "n1")
+        await cluster.router.impose(N0_TO_N1, Cut())
+        await cluster.router.heal()
+        assert await cluster.arrived() == []

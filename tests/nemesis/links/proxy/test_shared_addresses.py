@@ -12,6 +12,7 @@ import pytest
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import NeedsHosts
 from hearsay.nemesis.links.conditions import Cut
+from hearsay.nemesis.links.layer import UNIDENTIFIED
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Peer, Server
 
@@ -27,8 +28,8 @@ class Nodes:
         self.server = Server()
         self.peers: list[Peer] = []
 
-    def opener(self, accepted: socket.socket) -> str | None:
-        return self.owners.get(accepted.getpeername()[1])
+    def opener(self, accepted: socket.socket) -> str:
+        return self.owners.get(accepted.getpeername()[1], CLIENTS)
 
     async def dial(self, source: str | None, service: str) -> Peer:
         """Connect to ``service`` of node b from node ``source``; None means an unknown process."""
@@ -74,6 +75,22 @@ async def test_whose_connection_it_is_decides_which_link_it_uses(nodes: Nodes) -
     await peers[0].is_reset()
 
 
+@pytest.mark.parametrize("source", ["a", CLIENTS])
+async def test_an_unidentified_caller_crosses_no_cut_toward_its_target(
+    nodes: Nodes, source: str
+) -> None:
+    await nodes.layer.impose([Link(source, "b")], Cut())
+    lost = await nodes.dial(UNIDENTIFIED, "peer")
+    lost.send(b"lost")
+    evidence = await nodes.layer.lift([Link(source, "b")], Cut())
+    assert "could not identify the sender of 1 connection" in evidence.words
+    await lost.is_reset()
+    await nodes.layer.impose([Link("b", source)], Cut())
+    (await nodes.dial(UNIDENTIFIED, "peer")).send(b"passes")
+    await (await nodes.server.peer(0)).hears(b"passes")
+    assert not nodes.layer.carries_peers
+
+
 async def test_services_of_a_node_have_addresses_and_targets_of_their_own(nodes: Nodes) -> None:
     services = ("client", "peer")
     addresses = {nodes.layer.shared_address(node, each) for node in "ab" for each in services}
@@ -102,7 +119,7 @@ async def test_a_datagram_to_a_proxy_is_an_error_that_names_the_remedy(*, is_sha
     loop = asyncio.get_running_loop()
     error: asyncio.Future[None] = loop.create_future()
     loop.set_exception_handler(lambda _, context: error.set_exception(context["exception"]))
-    async with ProxyLayer(("a", "b"), random.Random(0), opener=lambda _: None) as layer:
+    async with ProxyLayer(("a", "b"), random.Random(0), opener=lambda _: CLIENTS) as layer:
         address = layer.shared_address("b", "") if is_shared else layer.address("a", "b")
         with socket.socket(type=socket.SOCK_DGRAM) as near:
             near.sendto(b"hello", address)

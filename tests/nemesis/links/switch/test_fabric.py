@@ -224,7 +224,7 @@ def test_a_cut_hides_a_refusal_until_it_ends(bench: Bench, link: str) -> None:
     bench.connect(1)
     bench.begin(Cut(), link)
     assert bench.begin(Refusing()) + bench.send("a", datagram("a", "b")) == []
-    assert flags(bench.end(Cut(), link)) == [("a", RST), ("b", RST)]
+    assert sorted(flags(bench.end(Cut(), link))) == [("a", RST), ("b", RST)]
 
 
 def test_a_crowded_link_breaks_the_newest_and_admits_one_for_each_that_ends(bench: Bench) -> None:
@@ -265,3 +265,32 @@ def test_slow_close_delays_only_the_end(bench: Bench, ending: int) -> None:
     assert [(due, packet.flags) for due, packet in bench.wait()] == [(1.0, ending)]
     bench.ask(1, ending)
     assert bench.gate.counts.ends_delayed == 1
+
+
+@pytest.mark.parametrize("other", [Slow(Nanos(1)), Lossy(), Crowded(9), Throttled(10**9)], ids=str)
+@pytest.mark.parametrize("delay", [Slow(Nanos(SECOND)), Throttled(100)], ids=str)
+def test_another_condition_that_comes_and_goes_shortens_no_delay(
+    delay: Condition, other: Condition
+) -> None:
+    alone, overlapped = Bench(), Bench()
+    for bench in (alone, overlapped):
+        bench.begin(delay)
+        bench.send("a", datagram("a", "b"))
+        if bench is overlapped:
+            assert not bench.begin(other) + bench.end(other)
+        bench.send("a", datagram("a", "b"))
+    assert overlapped.wait() == alone.wait()
+
+
+def test_a_cut_of_the_way_back_does_not_open_a_refusing_link() -> None:
+    bench = Bench()
+    bench.connect(1)
+    assert not bench.begin(Cut(), "ba") + bench.begin(Refusing()) + bench.ask(1, data=b"x")
+
+
+def test_a_connection_that_became_half_open_during_a_cut_stays_so() -> None:
+    bench = Bench()
+    bench.connect(1)
+    assert not bench.begin(Cut()) + bench.begin(HalfOpen())
+    assert flags(bench.end(Cut())) == [("b", RST)]
+    assert not bench.ask(1, data=b"x")
