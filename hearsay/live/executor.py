@@ -37,7 +37,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.supervisor.supervisor import AFTERMATH_NS
+from hearsay.nemesis.supervisor.call import AFTERMATH_NS
 from hearsay.nemesis.trigger import Occurrence
 from hearsay.system_under_test.user_code.client import OperationClient
 
@@ -319,7 +319,7 @@ class LiveRun:
                 settled, detail = state.reason is None, state.reason or state.summary
                 excuse = ""
                 if not settled:
-                    excuse = self._excuse(*self._system.names) or self._system.overload()
+                    excuse = self._excuse(*self._system.names)
                 self._tell(
                     self._driver.record_settling(settled, detail, now(), state.waits, excuse)
                 )

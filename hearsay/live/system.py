@@ -282,10 +282,6 @@ class LiveSystem:
         excuses = (self._supervisors.excuse(node) or self.disks.excuse(node) for node in nodes)
         return next(filter(None, excuses), "")
 
-    def overload(self) -> str:
-        """Say how Hearsay itself slows the nodes down, which excuses delay but no death; or ""."""
-        return self._supervisors.overload()
-
     def _absent(self) -> Collection[str]:
         """Return the nodes that are down for good."""
         dead = self.nodes.dead_for_good()
@@ -379,8 +375,8 @@ class LiveSystem:
         self._watching.append(in_background(watch()))
 
     async def _report_alarms(self) -> None:
-        for node in filter(self.disks.may_complain, self.names):
-            self._alarms.skip(node)
+        for node in self.names:
+            self.disks.skip_explained_alarms(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
             for alarm in self._alarms.look():
                 self.on_alarm(alarm.node, alarm.line, alarm.pattern)

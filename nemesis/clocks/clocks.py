@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import re
 import signal
 import struct
 import time
@@ -25,8 +26,8 @@ from hearsay.nemesis.clocks.leased_time import (
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Evidence
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockFault
-from hearsay.nemesis.supervisor.call import SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Hold, Trap
+from hearsay.nemesis.supervisor.call import SideEffect, SystemCall
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Hold, Trap, Word
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
@@ -121,11 +122,8 @@ async def _until(time: int) -> None:
 # A held call misses ``FUTEX_WAKE``, but so does a thread that is preempted just before it waits.
 # That is why every waker first changes the word.
 
-LOOK_MIN_NS: Final = 1 * MS
-LOOK_MAX_NS: Final = 16 * MS
-"""Between these bounds, a thread wakes late by at most a quarter of the time that it has waited."""
-SIGNAL_MAX_NS: Final = 100 * MS
-"""How long a signal may have to wait for a held thread; looking for signals is dear."""
+CHECK_INTERVAL_NS: Final = 100 * MS
+"""How long it may take until a held thread notices a signal, or a jump of its clock."""
 
 _ABSOLUTE: Final = 1
 _COMMAND, _WAIT_BITSET, _ON_WALL_CLOCK = 0x7F, 9, 0x100
@@ -155,7 +153,7 @@ class Deadlines:
         with suppress(OSError, struct.error, ValueError):  # The kernel finds the mistake, too.
             match call.name:
                 case "futex" if second & _COMMAND == _WAIT_BITSET:
-                    clock = time.CLOCK_REALTIME if second & _ON_WALL_CLOCK else time.CLOCK_MONOTONIC
+                    [clock] = _clocks_of_deadline(call)
                     return self._wait(call, clock, _time_at(call, fourth))
                 case "futex" if second & _COMMAND not in _WAITS_WITH_PRIORITY:
                     return None
@@ -168,8 +166,8 @@ class Deadlines:
                         return self._set_timer(call)
                 case _:
                     pass
-            if not all(map(self._is_right, (time.CLOCK_REALTIME, time.CLOCK_MONOTONIC))):
-                call.side_effect = (
+            if not all(map(self._is_right, _clocks_of_deadline(call))):
+                call.side_effect = SideEffect(
                     f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
                     " make that call follow a wrong clock"
                 )
@@ -187,7 +185,9 @@ class Deadlines:
         now = self._clocks.read(clock) and self._clocks.read(time.CLOCK_MONOTONIC)
         if now is None or self._is_never_early(now, duration):
             return None
-        return _Wait(call, self._clocks, time.CLOCK_MONOTONIC, now.shown + duration).look()
+        return _Wait(call, self._clocks, time.CLOCK_MONOTONIC, now.shown + duration).look(
+            is_held=False
+        )
 
     def _wait(self, call: SystemCall, clock: int, deadline: int) -> Decision:
         if (now := self._clocks.read(clock)) is None:
@@ -196,7 +196,7 @@ class Deadlines:
         is_safe = left <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left)
         if is_safe and self._is_right(clock):
             return None
-        return _Wait(call, self._clocks, clock, deadline).look()
+        return _Wait(call, self._clocks, clock, deadline).look(is_held=False)
 
     def _set_timer(self, call: SystemCall) -> Answer | None:
         """Set a timerfd in the caller's place, to the true time of its deadline."""
@@ -225,34 +225,49 @@ class _Wait:
         self._clocks = clocks
         self._clock = clock
         self._deadline = deadline
-        self._began = self._without_signal = monotonic_ns()
+        self._word: Word | None = None
+        if call.name == "futex":
+            address, _, expected, *_ = call.arguments
+            self._word = Word(call.process(), address, struct.pack("=I", expected & 0xFFFF_FFFF))
 
-    def look(self) -> Decision:
-        call, true = self._call, monotonic_ns()
-        is_futex = call.name == "futex"
-        if is_futex and self._has_changed():
+    def look(self, *, is_held: bool = True) -> Decision:
+        call, word = self._call, self._word
+        if word and self._has_changed(word):
             return Answer(errno.EAGAIN)
         now = self._clocks.read(self._clock)
         assert now is not None
         if (left := self._deadline - now.shown) <= 0:
-            return Answer(errno.ETIMEDOUT if is_futex else 0)
-        if true - self._without_signal >= SIGNAL_MAX_NS:
-            self._without_signal = true
-            if _has_signal(call):
-                if not is_futex and not call.arguments[1] & _ABSOLUTE and call.arguments[3]:
-                    call.write(call.arguments[3], TIMESPEC.pack(*divmod(left, SECOND)))
-                return Answer(errno.EINTR)
-        step = min(max(LOOK_MIN_NS, (true - self._began) // 4), LOOK_MAX_NS)
-        step = step if is_futex else SIGNAL_MAX_NS
-        # Whole multiples of the step let the supervisor look at many waits in one go.
-        return Hold(min(left * PPM // (PPM + now.ppm), step - true % step) / 1e9, self.look)
+            return Answer(errno.ETIMEDOUT if word else 0)
+        if is_held and _has_signal(call):
+            if not word and not call.arguments[1] & _ABSOLUTE and call.arguments[3]:
+                call.write(call.arguments[3], TIMESPEC.pack(*divmod(left, SECOND)))
+            return Answer(errno.EINTR)
+        return Hold(min(left * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9, self.look, word)
 
-    def _has_changed(self) -> bool:
-        address, _, expected, *_ = self._call.arguments
+    def _has_changed(self, word: Word) -> bool:
         try:
-            return self._call.read(address, 4) != struct.pack("=I", expected & 0xFFFF_FFFF)
+            return self._call.read(word.address, len(word.value)) != word.value
         except OSError:  # Its memory was freed once the waker was done with it.
             return True
+
+
+def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
+    """Return the clocks that the deadline of ``call`` may refer to; none if it disarms a timer."""
+    first, second, third, _, fifth, _ = call.arguments
+    match call.name:
+        case "futex":
+            return [time.CLOCK_REALTIME if second & _ON_WALL_CLOCK else time.CLOCK_MONOTONIC]
+        case "futex_waitv":
+            return [fifth]
+        case "mq_timedsend" | "mq_timedreceive":
+            return [time.CLOCK_REALTIME]
+        case _ if not _time_at(call, third + TIMESPEC.size):
+            return []
+        case "timer_settime":
+            with suppress(FileNotFoundError):  # Not every kernel lists the timers.
+                timer = rf"(?ms)^ID: {first}$.*?^ClockID: (\S+)"
+                return [int(clock) for clock in re.findall(timer, call.describe("timers"))]
+    return [time.CLOCK_REALTIME, time.CLOCK_MONOTONIC]
 
 
 def _time_at(call: SystemCall, address: int) -> int:
@@ -265,6 +280,6 @@ def _time_at(call: SystemCall, address: int) -> int:
 
 def _has_signal(call: SystemCall) -> bool:
     """Return whether a signal waits for the caller; a stop does not interrupt a wait."""
-    fields = dict(line.split(":", 1) for line in call.describe("status").splitlines())
-    own, shared, blocked = (int(fields[name], 16) for name in ("SigPnd", "ShdPnd", "SigBlk"))
+    masks = re.findall(r"\n(?:SigPnd|ShdPnd|SigBlk):\t(\w+)", call.describe("status"))
+    own, shared, blocked = (int(mask, 16) for mask in masks)
     return bool((own | shared) & ~blocked & ~_STOPS)

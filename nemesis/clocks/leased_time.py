@@ -30,7 +30,7 @@ from hearsay.base.names import MS, PPM, SECOND
 from hearsay.base.wall_clock import monotonic_ns, origin_ns
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.nemesis.supervisor import supervisor
-from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.call import SideEffect, SystemCall
 from hearsay.nemesis.supervisor.executable import sections, segments, string_at
 from hearsay.nemesis.supervisor.handler import Answer, Trap
 from hearsay.system_under_test.processes.linux import TRUE_TIME
@@ -161,9 +161,10 @@ LEASE_NS: Final = 100 * MS
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
-_EARLY: Final = (
+_EARLY: Final = SideEffect(
     "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
-    " may have ended too early"
+    " may have ended too early",
+    duration_ns=3 * LEASE_NS,  # The slow lease itself, and the time to notice a death.
 )
 
 
@@ -213,12 +214,11 @@ class LeasedTime:
         if granted.ppm < 0:
             call.side_effect = _EARLY
         lease = granted.pack()
-        with call.memory() as memory:
-            if os.pread(memory, len(lease), address) != lease:  # Or another thread asked first.
-                # The stub reads `until` before and after the rest, and so notices a torn lease.
-                os.pwrite(memory, bytes(_UNTIL_BYTES), address)
-                os.pwrite(memory, lease[_UNTIL_BYTES:], address + _UNTIL_BYTES)
-                os.pwrite(memory, lease[:_UNTIL_BYTES], address)
+        if call.read(address, len(lease)) != lease:  # Or another thread asked first.
+            # The stub reads `until` before and after the rest, and so notices a torn lease.
+            call.write(address, bytes(_UNTIL_BYTES))
+            call.write(address + _UNTIL_BYTES, lease[_UNTIL_BYTES:])
+            call.write(address, lease[:_UNTIL_BYTES])
         return Answer()
 
     def read(self, clock: int) -> ClockReading | None:
@@ -288,10 +288,9 @@ def _apply(patch: Sequence[Edit], call: SystemCall) -> None:
     """Put the stub into the calling process, unless it has one."""
     if not (vdso := _vdso_in(call.describe("maps"))):
         return  # The program has removed it, or the process was killed meanwhile.
-    with call.memory() as memory:
-        if os.pread(memory, len(STUB), vdso.start + patch[0].at) != STUB:
-            for at, data in patch:
-                os.pwrite(memory, data, vdso.start + at)
+    if call.read(vdso.start + patch[0].at, len(STUB)) != STUB:
+        for at, data in patch:
+            call.write(vdso.start + at, data)
 
 
 def _plan_patch(origins: Sequence[int]) -> tuple[Edit, ...]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
+import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -50,13 +52,20 @@ It may open its port first, and notice the damage and exit only afterwards.
 OLDER_S: Final = 1.0
 """The age, in seconds, of the copies that ``damage:restore`` puts back."""
 _LINE_MAX: Final = 200
+_CPU_FAULTS: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
+"""The processor stops a program with these. Unlike an exit or an abort, they are no decision."""
+_LOGGED_CPU_FAULT: Final = re.compile(
+    r"\bSIG(SEGV|BUS|ILL|FPE)\b(?! handler)|nil pointer dereference"
+    r"|Segmentation fault|Bus error|Illegal instruction|Floating.point exception"
+)
+"""How Go, Java, a shell or a parent process reports one, before it exits in another way."""
 
 
 @dataclass(slots=True)
 class _Trial:
-    """The start of a node whose files are damaged; ``exit`` describes its end, if it has ended."""
+    """The start of a node whose files are damaged; ``exit`` is its end, if it has ended."""
 
-    exit: str = ""
+    exit: ProcessFailed | None = None
 
 
 class Disks(Attachment):
@@ -143,9 +152,7 @@ class Disks(Attachment):
             supply.close()
 
     async def rest(self, node: NodeId) -> None:
-        if node in self._disks:
-            self._forget_errors(node)
-            self._disks[node].has_failed = False
+        self._end_excuses(node)
         if node in self._supplies:
             await asyncio.to_thread(self._supplies[node].rest)
 
@@ -159,7 +166,9 @@ class Disks(Attachment):
                 return
         try:
             await start()
-        except ProcessFailed:
+        except ProcessFailed as failure:
+            if _is_cpu_fault(failure):
+                self._end_excuses(node)
             if not self._had_error(node):
                 raise
             if not self._disks[node].conditions:  # Otherwise the repair starts it again.
@@ -179,8 +188,13 @@ class Disks(Attachment):
         if node in self._supplies:
             self._supplies[node].rest()  # Its damaged files may be mended at once.
         if node in self._trials:
-            self._trials[node].exit = _short(death.cause, death.last_log_lines)
+            self._trials[node].exit = ProcessFailed(
+                death.cause, death.last_log_lines, death.exit_status
+            )
             return True
+        if _is_cpu_fault(death):
+            self._end_excuses(node)
+            return False
         # It may have served on for a while before it gave up; but no signal is such a decision.
         if node in self._disks and death.status >= 0:
             self._disks[node].hear(LoggedLine(node=node, text=fatal_line(death.last_log_lines)))
@@ -227,16 +241,15 @@ class Disks(Attachment):
             if self._disks[node].has_recovered_by(sent_ns):
                 self._forget_errors(node)
 
-    def may_complain(self, node: NodeId) -> bool:
-        """Return whether a fault of its disk explains the alarms in the log of ``node``."""
-        return self._had_error(node) or self._is_damaged(node)
+    def skip_explained_alarms(self, node: NodeId) -> None:
+        """Discard the alarms in the log of ``node`` that a fault of its disk explains."""
+        if self._had_error(node) or self._is_damaged(node):
+            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)
 
     def excuse(self, node: NodeId) -> str:
         """Say why an injected error may have caused the present trouble of ``node``; or ""."""
         if self._had_error(node):
             return f"{node} may still be shutting down after an injected disk error"
-        if node in self._disks and self._disks[node].has_failed and not self._nodes.runs(node):
-            return f"{node} had seemed to recover from an injected disk error, but may not have"
         return ""
 
     def _had_error(self, node: NodeId) -> bool:
@@ -251,8 +264,14 @@ class Disks(Attachment):
     def _forget_errors(self, node: NodeId) -> None:
         """Hold ``node`` responsible again for what it does from now on."""
         if self._had_error(node):
-            self._alarms.skip(node)
+            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)
             self._disks[node].failed_at = None
+
+    def _end_excuses(self, node: NodeId) -> None:
+        """Let no error so far explain or excuse what ``node`` does; its process has ended."""
+        if node in self._disks:
+            self._forget_errors(node)
+            self._disks[node].forget_errors()
 
     # --- power and crashes -----------------------------------------------------
 
@@ -364,13 +383,17 @@ class Disks(Attachment):
         return True
 
     async def _refusal(self, node: NodeId) -> str | None:
-        """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why."""
+        """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why.
+
+        Raises:
+            ProcessFailed: It crashed, which is no refusal.
+        """
         self._trials[node] = trial = _Trial()
+        problem = None
         try:
             await self._nodes.launch(node)
             over = loop_deadline(REFUSAL_MAX_S)
             # A removed node cannot become ready before it is a member again.
-            problem = None
             while node not in self._removed and (problem := await self._nodes.unready(node)):
                 if over() or trial.exit:
                     break
@@ -378,15 +401,27 @@ class Disks(Attachment):
             if problem is None:
                 await pause(STEADY_S)
         except ProcessFailed as failure:
-            problem = _short(failure.problem, failure.last_log_lines)
+            trial.exit = trial.exit or failure
         finally:
             del self._trials[node]
         if problem is not None or trial.exit:
             await self._nodes.end_process(node)
-            self._alarms.skip(node)  # It may have logged why it refuses.
+            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)  # It may log why it refuses.
         else:
             self._nodes.admit_clients(node)  # Only now: mending would take back their writes.
-        return trial.exit or problem
+        if trial.exit is None:
+            return problem
+        if _is_cpu_fault(trial.exit):
+            self._end_excuses(node)
+            raise trial.exit
+        return _short(trial.exit.problem, trial.exit.last_log_lines)
+
+
+def _is_cpu_fault(end: Death | ProcessFailed) -> bool:
+    """Return whether a process ended by a segmentation fault or the like, which nothing excuses."""
+    # A shell exits with 128 plus the signal that has killed its child.
+    is_signalled = any(end.exit_status in (it.name, 128 + it) for it in _CPU_FAULTS)
+    return is_signalled or any(map(_LOGGED_CPU_FAULT.search, end.last_log_lines))
 
 
 def _short(what: str, lines: Sequence[str]) -> str:

@@ -63,7 +63,6 @@ class FaultyDisk:
         failed_at: When the node last got an error or logged one, by ``monotonic_ns``, or when its
             disk was repaired after that. It may rightly die of the error until it has recovered;
             then this is ``None``.
-        has_failed: True if the node's present or last process has got an error.
     """
 
     def __init__(
@@ -75,7 +74,6 @@ class FaultyDisk:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
         self.failed_at: int | None = None
-        self.has_failed = False
         self._errors: set[int] = set()
         self._on_failed_sync = on_failed_sync
         self._directory = directory
@@ -108,6 +106,11 @@ class FaultyDisk:
             if re.search(rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text):
                 self.failed_at = monotonic_ns()
 
+    def forget_errors(self) -> None:
+        """Note that the process that got the errors so far has ended."""
+        self.failed_at = None
+        self._errors.clear()
+
     def has_recovered_by(self, time_ns: int) -> bool:
         """Return whether accepting a change that began at ``time_ns`` shows a recovery."""
         return self.failed_at is not None and self.failed_at < time_ns and not self._active
@@ -121,7 +124,7 @@ class FaultyDisk:
                 return None
             for each in concerned:
                 if error := _error(each, call):
-                    self.failed_at, self.has_failed = monotonic_ns(), True
+                    self.failed_at = monotonic_ns()
                     self._errors.add(error)
                     if isinstance(each.condition, FailingSync) and self._on_failed_sync:
                         self._on_failed_sync(call)

@@ -7,15 +7,20 @@ import errno
 import os
 import stat
 import struct
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
+from itertools import starmap
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
 from hearsay.base.files import mounts_of, translated
+from hearsay.base.names import SECOND
 from hearsay.system_under_test.processes.hand_over import native
 from hearsay.system_under_test.processes.linux import read_as_owner
+
+AFTERMATH_NS: Final = 10 * SECOND
+"""For how long a side effect may explain the trouble of a node."""
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
 """``sync_file_range`` is not among them: it promises nothing."""
@@ -60,6 +65,13 @@ _OPERATIONS: Final = {1: "pwrite64", 2: "fsync", 3: "fdatasync", 8: "pwritev"}
 _Found = TypeVar("_Found")
 
 
+class SideEffect(NamedTuple):
+    """What supervision does to a node that no fault calls for, and for how long it may matter."""
+
+    description: str
+    duration_ns: int = AFTERMATH_NS
+
+
 class WriteSpan(NamedTuple):
     """What a call writes, if no other one gets in between.
 
@@ -97,7 +109,7 @@ class SystemCall:
         self.arguments: Final = arguments
         self.is_queued: Final = is_queued
         self.stops = False
-        self.side_effect = ""
+        self.side_effect: SideEffect | None = None
         self._paths: tuple[str, ...] | None = None
 
     @property
@@ -200,35 +212,46 @@ class SystemCall:
 
     def process(self) -> int:
         """Return the ID of the caller's process."""
-        return int(self.describe("status").partition("\nTgid:")[2].split()[0])
+        return int(self.describe("status").partition("\nTgid:")[2].split(maxsplit=1)[0])
+
+    def program(self) -> str:
+        """Return the name of the caller's executable file."""
+        return Path(self.look(lambda: _read_link(f"/proc/{self.thread}/exe"))).name
 
     def read(self, address: int, size: int) -> bytes:
         """Return up to ``size`` bytes of the caller's memory; raise ``OSError`` if unmapped."""
-        copy = ctypes.create_string_buffer(size)
-        ours, theirs = (_PART.pack(at, size) for at in (ctypes.addressof(copy), address))
-        one, none = ctypes.c_long(1), ctypes.c_long(0)
-        if (count := quick_libc().process_vm_readv(self.thread, ours, one, theirs, one, none)) >= 0:
+        return self.gather([(address, size)])
+
+    def gather(self, parts: Sequence[tuple[int, int]]) -> bytes:
+        """Do a ``read`` of each (address, size) at once; the result may end at an unmapped one."""
+        copy = ctypes.create_string_buffer(sum(size for _, size in parts))
+        ours = _PART.pack(ctypes.addressof(copy), len(copy))
+        theirs = b"".join(starmap(_PART.pack, parts))
+        one, many, none = map(ctypes.c_long, (1, len(parts), 0))
+        count = quick_libc().process_vm_readv(self.thread, ours, one, theirs, many, none)
+        if count >= 0:
             return copy.raw[:count]
-        with self.memory() as memory:  # This way is slower, but open to the caller's user.
-            return os.pread(memory, size, ctypes.c_long(address).value)
+        with self._memory() as memory:  # This way is slower, but open to the caller's user.
+            return b"".join(os.pread(memory, size, ctypes.c_long(at).value) for at, size in parts)
 
     def write(self, address: int, data: bytes) -> None:
-        """Store a result of the call, as the kernel would; raise ``OSError`` if unmapped."""
-        with self.memory() as memory:
-            os.pwrite(memory, data, ctypes.c_long(address).value)
+        """Write to the caller's memory, even if read-only; raise ``OSError`` if unmapped."""
+        size, offset = ctypes.c_size_t(len(data)), ctypes.c_long(address)
+        with self._memory() as memory:
+            _checked(quick_libc().pwrite(memory, data, size, offset), f"address {address:#x}")
 
     @contextmanager
-    def memory(self) -> Iterator[int]:
-        """Yield a descriptor of the caller's memory, which can also write to read-only pages."""
-        memory = self.look(lambda: os.open(f"/proc/{self.thread}/mem", os.O_RDWR))
+    def _memory(self) -> Iterator[int]:
+        """Yield a descriptor of the caller's memory."""
+        memory = self.look(lambda: _open(f"/proc/{self.thread}/mem", os.O_RDWR))
         try:
             yield memory
         finally:
-            os.close(memory)
+            quick_libc().close(memory)
 
     def describe(self, entry: str) -> str:
         """Return the text of the caller's ``entry`` in /proc, such as "maps" or "fdinfo/3"."""
-        return os.fsdecode(self.look(Path(f"/proc/{self.thread}/{entry}").read_bytes))
+        return os.fsdecode(self.look(lambda: _read_file(f"/proc/{self.thread}/{entry}")))
 
     @property
     def _handle(self) -> str:
@@ -309,8 +332,28 @@ def quick_libc() -> ctypes.PyDLL:
     return ctypes.PyDLL(None, use_errno=True)
 
 
+def _open(path: str, flags: int) -> int:
+    return _checked(quick_libc().open(os.fsencode(path), flags | os.O_CLOEXEC), path)
+
+
+def _read_file(path: str) -> bytes:
+    libc, buffer, data = quick_libc(), ctypes.create_string_buffer(_PATH_MAX), b""
+    file = _open(path, os.O_RDONLY)
+    try:
+        while count := _checked(libc.read(file, buffer, ctypes.c_size_t(len(buffer))), path):
+            data += buffer.raw[:count]
+    finally:
+        libc.close(file)
+    return data
+
+
 def _read_link(link: str) -> str:
     target = ctypes.create_string_buffer(_PATH_MAX)
-    if quick_libc().readlink(os.fsencode(link), target, ctypes.c_size_t(_PATH_MAX - 1)) < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), link)
+    _checked(quick_libc().readlink(os.fsencode(link), target, ctypes.c_size_t(_PATH_MAX - 1)), link)
     return os.fsdecode(target.value)
+
+
+def _checked(result: int, path: str) -> int:
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), path)
+    return result

@@ -1,15 +1,10 @@
-"""Read 64-bit, little-endian ELF files: a program's, or the vDSO."""
+"""Read 64-bit, little-endian ELF files, such as the vDSO."""
 
 from __future__ import annotations
 
-import mmap
 import struct
 from collections.abc import Mapping
-from pathlib import Path
-from typing import Final, NamedTuple
-
-_MAGIC: Final = b"\x7fELF\x02\x01"
-_GO_SECTIONS: Final = (b".go.buildinfo", b".note.go.buildid", b".gopclntab")
+from typing import NamedTuple
 
 
 class ElfPart(NamedTuple):
@@ -20,23 +15,14 @@ class ElfPart(NamedTuple):
     end: int
 
 
-def is_go(program: Path) -> bool:
-    """Return whether ``program`` was made by Go; raise ``OSError`` if it cannot be read."""
-    with program.open("rb") as file:
-        if file.read(len(_MAGIC)) != _MAGIC:
-            return False
-        with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            return not sections(data).keys().isdisjoint(_GO_SECTIONS)
-
-
-def segments(data: bytes | mmap.mmap) -> list[ElfPart]:
+def segments(data: bytes) -> list[ElfPart]:
     """Return the segments of an ELF file."""
     at, size, count = struct.unpack_from("<Q14xHH", data, 32)
     headers = (struct.unpack_from("<I4xQ16xQ", data, at + n * size) for n in range(count))
     return [ElfPart(kind, start, start + length) for kind, start, length in headers]
 
 
-def sections(data: bytes | mmap.mmap) -> Mapping[bytes, ElfPart]:
+def sections(data: bytes) -> Mapping[bytes, ElfPart]:
     """Return the sections of an ELF file by their names; none if their headers were cut off.
 
     A section's header holds the offset of its name within another section, the string table, whose
@@ -52,6 +38,6 @@ def sections(data: bytes | mmap.mmap) -> Mapping[bytes, ElfPart]:
     }
 
 
-def string_at(data: bytes | mmap.mmap, start: int) -> bytes:
+def string_at(data: bytes, start: int) -> bytes:
     """Return the bytes from ``start`` to the next zero."""
     return data[start : data.find(b"\0", start)]

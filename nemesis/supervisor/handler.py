@@ -19,15 +19,25 @@ class Answer:
     value: int = 0
 
 
+class Word(NamedTuple):
+    """The bytes ``value`` at an address in the memory of a process."""
+
+    process: int
+    address: int
+    value: bytes
+
+
 @dataclass(frozen=True, slots=True)
 class Hold:
     """The call waits for ``seconds``, and ``then`` decides anew; by default it is passed on.
 
     With ``math.inf`` it waits until its process is killed. Other calls are served meanwhile.
+    It ends early when the word that it ``watches`` may have changed.
     """
 
     seconds: float
     then: Callable[[], Decision] = lambda: None
+    watches: Word | None = None
 
 
 Decision: TypeAlias = Answer | Hold | None

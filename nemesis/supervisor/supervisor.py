@@ -17,14 +17,23 @@ import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import cache
+from io import BytesIO
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hearsay.base.names import SECOND, NodeId
+from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
-from hearsay.nemesis.supervisor.call import SystemCall, quick_libc
-from hearsay.nemesis.supervisor.executable import is_go
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Hold, Trap, compile_filter
+from hearsay.nemesis.supervisor.call import SideEffect, SystemCall, quick_libc
+from hearsay.nemesis.supervisor.handler import (
+    Answer,
+    Decision,
+    Handler,
+    Hold,
+    Trap,
+    Word,
+    compile_filter,
+)
+from hearsay.nemesis.supervisor.signals import SignalHandlers
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.nodes import Attachment, Launch
 from hearsay.system_under_test.processes.child import ChildProcess
@@ -33,14 +42,10 @@ from hearsay.system_under_test.processes.hand_over import ARCHITECTURES, KILLABL
 
 _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32
-AFTERMATH_NS: Final = 10 * SECOND
-"""For how long a side effect may explain the trouble of a node."""
-LOAD_MAX: Final = 1 / 3
-"""A supervisor that works for a greater share of the time slows its node down severely."""
-_INTERRUPTED: Final = (
-    "a signal arrived while one of its system calls waited for Hearsay's supervisor; that call may"
-    " have failed with EINTR, unless the signal's handler has SA_RESTART"
-)
+_BATCH_MAX: Final = 64
+SCAN_MIN_NS: Final = 1 * MS
+SCAN_MAX_NS: Final = 16 * MS
+"""The bounds of the interval between scans of the watched words; it grows while a node is quiet."""
 
 
 class _Held(NamedTuple):
@@ -52,6 +57,7 @@ class _Held(NamedTuple):
     cookie: int
     call: SystemCall
     turn: int
+    watches: Word | None
 
 
 class Supervisors(Attachment):
@@ -85,12 +91,6 @@ class Supervisors(Attachment):
         what = self._supervisors[node].side_effect if node in self._supervisors else ""
         return what and f"Hearsay may have caused the trouble of {node}: {what}"
 
-    def overload(self) -> str:
-        """Say which node has lately been slowed down by its supervisor; mostly ""."""
-        slowed = [node for node, it in self._supervisors.items() if it.load > LOAD_MAX]
-        why = "its supervisor could not keep up with the system calls; use other faults"
-        return f"Hearsay has slowed down {slowed[0]}: {why}" if slowed else ""
-
     def close(self) -> None:
         for supervisor in self._supervisors.values():
             supervisor.close()
@@ -118,6 +118,8 @@ class Supervisor:
         self._has_failed = False
         self._clock = RunClock()
         self._chains: dict[str, list[tuple[Handler, list[Trap]]]] = {}
+        self._signals = SignalHandlers()
+        handlers = (*handlers, self._signals)
         traps = [(handler, tuple(handler.traps)) for handler in handlers]
         for handler, its in traps:
             for name in dict.fromkeys(trap.name for trap in its):
@@ -126,7 +128,9 @@ class Supervisor:
         wanted = (trap for _, its in traps for trap in its)
         self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
         self._side_effect = (0, "")
-        self._load = (0, 0.0)
+        """Until when the side effect that lasts longest may matter, and its description."""
+        self._last_call_ns = 0
+        self._scan_due_ns = math.inf
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._listeners: dict[int, SeccompListener] = {}
         self._held: list[_Held] = []
@@ -143,14 +147,8 @@ class Supervisor:
     @property
     def side_effect(self) -> str:
         """What supervision has lately done to the node that no fault called for; mostly nothing."""
-        time, words = self._side_effect
-        return words if self._clock.now() - time < AFTERMATH_NS else ""
-
-    @property
-    def load(self) -> float:
-        """The share of about the last ``AFTERMATH_NS`` that the thread has spent working."""
-        time, share = self._load
-        return share * math.exp((time - self._clock.now()) / AFTERMATH_NS)
+        until_ns, description = self._side_effect
+        return description if self._clock.now() < until_ns else ""
 
     def forget_side_effect(self) -> None:
         self._side_effect = (0, "")
@@ -175,10 +173,9 @@ class Supervisor:
 
     def _serve(self) -> bool:
         """Wait for something to do, and do it; return ``False`` when asked to end."""
-        due = min(held.due for held in self._held) if self._held else math.inf
+        due = min([self._scan_due_ns, *(held.due for held in self._held)])
         wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
-        ready, began = self._poll.poll(wait_ms), self._clock.now()
-        for descriptor, events in ready:
+        for descriptor, events in self._poll.poll(wait_ms):
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
                     return False
@@ -186,21 +183,28 @@ class Supervisor:
                 self._poll.unregister(descriptor)
                 self._listeners.pop(descriptor).close()
                 self._held = [held for held in self._held if held.listener is not listener]
-            elif (received := listener.receive()) is not None:
-                cookie, call = received
-                # Go has SA_RESTART on all its handlers, and gets signals all the time.
-                if listener.has_missed and not _runs_go(call):
-                    call.side_effect = _INTERRUPTED
-                self._decide(listener, cookie, call)
+            else:
+                self._drain(listener)
         if self._held:
             self._pass_on(math.inf if self._has_failed else self._clock.now())
-        now = self._clock.now()
-        self._load = (now, min(1.0, self.load + (now - began) / AFTERMATH_NS))
+        if self._scan_due_ns <= self._clock.now():
+            self._scan()
         return True
+
+    def _drain(self, listener: SeccompListener) -> None:
+        """Decide about the queued calls at once: each ``poll`` gives up the interpreter's lock."""
+        for _ in range(_BATCH_MAX):
+            if (received := listener.receive()) is None:
+                return
+            self._last_call_ns = self._clock.now()
+            if listener.has_missed:
+                self._note(self._signals.side_effect())
+            self._decide(listener, *received)
 
     def _read_inbox(self) -> bool:
         message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX, 1)
         if descriptors:
+            self._signals.forget()
             os.set_inheritable(descriptors[0], False)
             self._listeners[descriptors[0]] = SeccompListener(
                 descriptors[0], is_killable=message == KILLABLE
@@ -214,9 +218,28 @@ class Supervisor:
         """Pass on the held calls that are due at ``now``."""
         due = [held for held in self._held if held.due <= now]
         self._held = [held for held in self._held if held.due > now]
-        for _, then, listener, cookie, call, turn in due:
+        for _, then, listener, cookie, call, turn, _ in due:
             if listener.waits(cookie):
                 self._decide(listener, cookie, call, turn, then)
+
+    def _scan(self) -> None:
+        """Pass on the calls whose words have changed, with one system call for each process."""
+        watched: dict[int, dict[int, Word]] = {}
+        for index, held in enumerate(self._held):
+            if held.watches is not None:
+                watched.setdefault(held.watches.process, {})[index] = held.watches
+        for words in watched.values():
+            parts = [(word.address, len(word.value)) for word in words.values()]
+            values = BytesIO()
+            with suppress(OSError):  # Then each call looks at its own word.
+                values = BytesIO(self._held[min(words)].call.gather(parts))
+            for index, word in words.items():
+                if values.read(len(word.value)) != word.value:
+                    self._held[index] = self._held[index]._replace(due=0)
+        now = self._clock.now()
+        interval_ns = min(max(SCAN_MIN_NS, (now - self._last_call_ns) // 4), SCAN_MAX_NS)
+        self._pass_on(now)
+        self._scan_due_ns = now + interval_ns if watched else math.inf
 
     def _decide(
         self,
@@ -245,24 +268,27 @@ class Supervisor:
                 self._fail(OutOfControl(why))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.
             self._fail(error)
-        if call.side_effect:
-            self._side_effect, call.side_effect = (self._clock.now(), call.side_effect), ""
+        self._note(call.side_effect)
+        call.side_effect = None
         if isinstance(decision, Hold):
             due = self._clock.now() + decision.seconds * 1e9
-            self._held.append(_Held(due, decision.then, listener, cookie, call, turn))
+            self._held.append(
+                _Held(due, decision.then, listener, cookie, call, turn, decision.watches)
+            )
+            if decision.watches is not None:
+                self._scan_due_ns = min(self._scan_due_ns, self._clock.now() + SCAN_MIN_NS)
         else:
             listener.answer(cookie, call, decision)
+
+    def _note(self, effect: SideEffect | None) -> None:
+        if effect is not None:
+            until_ns = self._clock.now() + effect.duration_ns
+            self._side_effect = max(self._side_effect, (until_ns, effect.description))
 
     def _fail(self, error: Exception) -> None:
         if not self._has_failed:
             self._has_failed = True
             self._on_failure(error)
-
-
-def _runs_go(call: SystemCall) -> bool:
-    with suppress(OSError):  # The caller was killed, or does not let us look.
-        return call.look(lambda: is_go(Path(f"/proc/{call.thread}/exe")))
-    return False
 
 
 # --------------------------------------------------------------------------------------
@@ -273,6 +299,8 @@ _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
 """The cookie, the thread, the call's number, its architecture, and its arguments."""
 _RESPONSE: Final = struct.Struct("=QqiI")
 """The cookie, the value, the negated errno, and whether the kernel is to make the call."""
+_POLL: Final = struct.Struct("=ihh")
+"""A ``struct pollfd``: the descriptor, the events to wait for, and those that have occurred."""
 _SYNC_WAKE_UP: Final = 1
 FOREIGN: Final = "foreign"
 """The name of every call of a 32-bit program."""
@@ -297,10 +325,11 @@ class SeccompListener:
         quick_libc().ioctl(descriptor, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
 
     def receive(self) -> tuple[int, SystemCall] | None:
-        """Return a call with its cookie, or ``None`` if it was interrupted meanwhile.
-
-        The descriptor must have been found readable, or this blocks all threads.
-        """
+        """Return a call with its cookie, or ``None`` if none waits."""
+        request = ctypes.create_string_buffer(_POLL.pack(self.descriptor, select.POLLIN, 0))
+        quick_libc().poll(request, ctypes.c_ulong(1), 0)
+        if not _POLL.unpack_from(request)[2] & select.POLLIN:
+            return None  # Receiving would block all threads.
         notification = ctypes.create_string_buffer(_NOTIFICATION.size)
         if not self._control(_RECEIVE, notification):
             return None

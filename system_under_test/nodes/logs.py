@@ -86,10 +86,14 @@ class LogWatch:
         if self._patterns:
             logs.listeners.append(self._scan)
 
-    def skip(self, node: str) -> None:
-        """Discard what ``node`` has logged since its last alarms, so that it raises none."""
+    def skip(self, node: str, *, unless: re.Pattern[str]) -> None:
+        """Discard the new alarms of ``node``, except those whose lines match ``unless``."""
         self._logs.catch_up(node)
-        self._found = {key: alarm for key, alarm in self._found.items() if alarm.node != node}
+        self._found = {
+            key: alarm
+            for key, alarm in self._found.items()
+            if alarm.node != node or unless.search(alarm.line)
+        }
 
     def look(self) -> Iterator[Alarm]:
         """Yield an alarm for each new log line that matches a pattern, once per node and line."""

@@ -66,6 +66,7 @@ _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
     "write": (1, 64),
     "open": (2, None),
     "mmap": (9, 222),
+    "rt_sigaction": (13, 134),
     "pwrite64": (18, 68),
     "writev": (20, 66),
     "msync": (26, 227),

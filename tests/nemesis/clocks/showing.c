@@ -94,10 +94,11 @@ int main(void) {
         } else if (!strcmp(line, "watch")) {
             pthread_create(&thread, NULL, watch, NULL);
             pthread_create(&thread, NULL, watch, &thread);
-        } else if (!strcmp(line, "posix timer")) {
+        } else if (!strcmp(line, "posix timer") || !strcmp(line, "disarm")) {
+            struct itimerspec setting = {.it_value = {*line == 'p' ? time(NULL) + 86400 : 0, 0}};
             timer_t timer;
             timer_create(CLOCK_REALTIME, NULL, &timer);
-            timer_settime(timer, TIMER_ABSTIME, &(struct itimerspec){0}, NULL);
+            timer_settime(timer, TIMER_ABSTIME, &setting, NULL);
         } else if (!strcmp(line, "post") || !strcmp(line, "signal")) {
             wait_a_day(*line == 's');
         } else if (!strcmp(line, "a day")) {

@@ -10,12 +10,13 @@ import sys
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
-from hearsay.nemesis.clocks import leased_time
+from hearsay.nemesis.clocks import clocks, leased_time
 from hearsay.nemesis.clocks.clocks import NodeClock
 from hearsay.nemesis.clocks.leased_time import vdso_obstacle
 from hearsay.nemesis.conditions import Bumped, Drifting, Evidence, Skewed, Strobing
@@ -139,7 +140,32 @@ async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
     async with running(clock, [static]) as program:
         for way in ("condition", "until", "sleep", "timerfd", "post"):
             await program.shown(way)
-        assert ("ran slow" in program.supervisor.side_effect) == (wrong == SLOW)
+
+
+async def test_a_slow_clock_is_a_side_effect_only_while_it_is_slow(
+    clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running(clock, [static]) as program:
+        monkeypatch.setattr(program.supervisor, "_clock", time := Mock(now=lambda: 0))
+        await clock.impose(Skewed(HOUR))
+        await program.shown()
+        assert not program.supervisor.side_effect
+        await clock.impose(SLOW)
+        await program.shown()
+        assert "ran slow" in program.supervisor.side_effect
+        await clock.lift(SLOW)
+        time.now = lambda: SECOND // 2
+        await program.shown()
+        assert not program.supervisor.side_effect
+
+
+async def test_a_held_thread_is_woken_without_being_checked_by_itself(
+    clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(clocks, "CHECK_INTERVAL_NS", HOUR)
+    await clock.impose(Skewed(HOUR))
+    async with running(clock, [static]) as program:
+        await program.shown("post")
 
 
 async def test_a_jump_ends_a_wait_that_began_before_it(clock: NodeClock, static: str) -> None:
@@ -172,6 +198,8 @@ async def test_a_deadline_that_cannot_follow_a_wrong_clock_is_a_side_effect(
         await program.shown("posix timer")
         assert not program.supervisor.side_effect
         await clock.impose(Skewed(HOUR))
+        await program.shown("disarm")
+        assert not program.supervisor.side_effect
         await program.shown("posix timer")
         assert "gave timer_settime a deadline" in program.supervisor.side_effect
 

@@ -118,8 +118,34 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         os.kill(process_of(system).pid, signal.SIGKILL)
         await process_of(system).ended()
         assert blamed == ["alarm", "death"] * is_blamed
-        assert bool(system.excuse(N0)) == is_blamed, "so the death is at most inconclusive"
+        assert not (is_blamed and system.excuse(N0))
         assert list(system.nodes.starting()) == [N0] * (not is_blamed)
+
+
+@pytest.mark.parametrize(
+    ("end", "line", "expected"),
+    [
+        (signal.SIGABRT, "Error: giving up", []),
+        (signal.SIGSEGV, "Error: no space left on device", ["death"]),
+        (signal.SIGABRT, "Error: SIGSEGV (0xb) at pc=0x0", ["alarm", "death"]),
+    ],
+)
+async def test_a_disk_error_explains_an_abort_but_no_segmentation_fault(
+    tmp_path: Path, end: signal.Signals, line: str, expected: list[str]
+) -> None:
+    require_supervisor()
+    fault, blamed, stays = FillDisk(All()), list[str](), Fragile()
+    stays.stays = True
+    async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
+        system.nodes.on_death = lambda *_: blamed.append(system.excuse(N0) or "death")
+        system.on_alarm = lambda *_: blamed.append("alarm")
+        await inject(fault, system.parts, random.Random(1))
+        assert await ask(system, Add("k1", 1)) != Ok()
+        process_of(system).note(line)
+        await system.settle(0)
+        os.kill(process_of(system).pid, end)
+        await process_of(system).ended()
+        assert blamed == expected
 
 
 class NeedsIoUring(SetsOnDisk):

@@ -18,7 +18,7 @@ from hearsay.nemesis.supervisor import supervisor
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
 from hearsay.system_under_test.processes import tree
-from tests.processes import TIMEOUT_S
+from tests.processes import TIMEOUT_S, eventually
 from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
@@ -89,25 +89,37 @@ def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> 
         assert [handler.seen.get_nowait() for _ in range(2)] == [(f"{tmp_path}/real/log",)] * 2
 
 
-def test_a_call_that_a_signal_interrupts_in_the_queue_is_a_side_effect(tmp_path: Path) -> None:
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_signal_in_the_queue_is_a_side_effect_unless_the_call_is_restarted(
+    tmp_path: Path, *, restarts: bool
+) -> None:
     released = threading.Event()
 
     def block() -> None:
         released.wait(TIMEOUT_S)
 
+    (delivered := tmp_path / "ticks").touch()
     busy = Scripted(Trap("fsync"), Trap("fdatasync"), decide=block)
     with supervised(tmp_path, busy) as program:
         program.do(f"{OPEN}; import signal; signal.signal(signal.SIGALRM, lambda *_: None)")
+        program.do(f"signal.siginterrupt(signal.SIGALRM, {not restarts})")
+        program.do("signal.signal(signal.SIGTERM, print)")
+        program.do("signal.set_wakeup_fd(os.open('ticks', os.O_RDWR | os.O_NONBLOCK))")
         program.do("other = threading.Thread(target=os.fsync, args=[file]); other.start()")
         busy.seen.get(timeout=TIMEOUT_S)
         assert not program.supervisor.side_effect
         ticks = "signal.setitimer(0, 0.001, 0.001)"
-        sync = "libc = ctypes.CDLL(None, use_errno=True); libc.fdatasync(file)"
-        fail = "signal.setitimer(0, 0); raise OSError(ctypes.get_errno(), '')"
-        assert program.do(f"{ticks}; {sync}; {fail}") == "EINTR"
+        program.do("libc = ctypes.CDLL(None, use_errno=True)")
+        program.begin(f"{ticks}; failed = libc.fdatasync(file); signal.setitimer(0, 0)")
+        if restarts:
+            eventually(lambda: delivered.stat().st_size > 20)
+            released.set()
+        assert program.outcome() == "ok"
         released.set()
+        outcome = program.do("if failed: raise OSError(ctypes.get_errno(), '')")
+        assert outcome == ("ok" if restarts else "EINTR")
         program.do("hand_over.sign_off()")
-        assert "may have failed with EINTR" in program.supervisor.side_effect
+        assert ("may have failed with EINTR" in program.supervisor.side_effect) != restarts
 
 
 @pytest.mark.parametrize("kernel", ["", OLD_KERNEL])

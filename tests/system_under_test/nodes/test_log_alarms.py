@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from hearsay.system_under_test.nodes.logs import Alarm, LogFollower, LogWatch
@@ -29,7 +30,7 @@ def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log"}
     watch = LogWatch(LogFollower(logs), ("panic:",))
     logs["n0"].write_text("panic: my files are damaged\n")
-    watch.skip("n0")
+    watch.skip("n0", unless=re.compile("SIGSEGV"))
     assert list(watch.look()) == []
     with logs["n0"].open("a") as log:
         log.write("panic: out of range\n")
