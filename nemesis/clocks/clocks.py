@@ -147,6 +147,8 @@ class Deadlines:
         """Follow ``clocks``; ``may_slow_down`` says whether a fault of the run will slow them."""
         self._clocks = clocks
         self._may_slow_down = may_slow_down
+        self._processes: dict[int, int] = {}
+        """The process of each thread that has waited; asking Linux costs as much as the rest."""
 
     def handle(self, call: SystemCall) -> Decision:
         first, second, third, fourth, *_ = call.arguments
@@ -196,7 +198,16 @@ class Deadlines:
         is_safe = left <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left)
         if is_safe and self._is_right(clock):
             return None
-        return _Wait(call, self._clocks, clock, deadline).look(is_held=False)
+        word = self._word_of(call) if call.name == "futex" else None
+        return _Wait(call, self._clocks, clock, deadline, word).look(is_held=False)
+
+    def _word_of(self, futex: SystemCall) -> Word:
+        address, _, expected, *_ = futex.arguments
+        if futex.thread not in self._processes:
+            self._processes[futex.thread] = futex.process()
+        return Word(
+            self._processes[futex.thread], address, struct.pack("=I", expected & 0xFFFF_FFFF)
+        )
 
     def _set_timer(self, call: SystemCall) -> Answer | None:
         """Set a timerfd in the caller's place, to the true time of its deadline."""
@@ -220,15 +231,19 @@ class Deadlines:
 class _Wait:
     """A ``futex`` or ``clock_nanosleep`` that ends when the node's ``clock`` shows ``deadline``."""
 
-    def __init__(self, call: SystemCall, clocks: LeasedTime, clock: int, deadline: int) -> None:
+    def __init__(
+        self,
+        call: SystemCall,
+        clocks: LeasedTime,
+        clock: int,
+        deadline: int,
+        word: Word | None = None,
+    ) -> None:
         self._call = call
         self._clocks = clocks
         self._clock = clock
         self._deadline = deadline
-        self._word: Word | None = None
-        if call.name == "futex":
-            address, _, expected, *_ = call.arguments
-            self._word = Word(call.process(), address, struct.pack("=I", expected & 0xFFFF_FFFF))
+        self._word = word
 
     def look(self, *, is_held: bool = True) -> Decision:
         call, word = self._call, self._word
