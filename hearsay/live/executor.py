@@ -319,7 +319,7 @@ class LiveRun:
                 settled, detail = state.reason is None, state.reason or state.summary
                 excuse = ""
                 if not settled:
-                    excuse = self._excuse(*self._system.names)
+                    excuse = self._excuse(*self._system.names) or self._system.overload()
                 self._tell(
                     self._driver.record_settling(settled, detail, now(), state.waits, excuse)
                 )

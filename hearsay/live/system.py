@@ -282,6 +282,10 @@ class LiveSystem:
         excuses = (self._supervisors.excuse(node) or self.disks.excuse(node) for node in nodes)
         return next(filter(None, excuses), "")
 
+    def overload(self) -> str:
+        """Say how Hearsay itself slows the nodes down, which excuses delay but no death; or ""."""
+        return self._supervisors.overload()
+
     def _absent(self) -> Collection[str]:
         """Return the nodes that are down for good."""
         dead = self.nodes.dead_for_good()

@@ -9,6 +9,7 @@ import re
 import signal
 import struct
 import time
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, suppress
 from typing import Final
@@ -124,6 +125,11 @@ async def _until(time: int) -> None:
 
 CHECK_INTERVAL_NS: Final = 100 * MS
 """How long it may take until a held thread notices a signal, or a jump of its clock."""
+MANY_THREADS: Final = 16
+"""While its clock is right, a process with so many waiting threads is left to the kernel.
+
+Each request passes through several of its threads, and holding them would delay every step.
+"""
 
 _ABSOLUTE: Final = 1
 _COMMAND, _WAIT_BITSET, _ON_WALL_CLOCK = 0x7F, 9, 0x100
@@ -149,6 +155,7 @@ class Deadlines:
         self._may_slow_down = may_slow_down
         self._processes: dict[int, int] = {}
         """The process of each thread that has waited; asking Linux costs as much as the rest."""
+        self._thread_counts: Counter[int] = Counter()
 
     def handle(self, call: SystemCall) -> Decision:
         first, second, third, fourth, *_ = call.arguments
@@ -199,12 +206,15 @@ class Deadlines:
         if is_safe and self._is_right(clock):
             return None
         word = self._word_of(call) if call.name == "futex" else None
+        if word and self._thread_counts[word.process] >= MANY_THREADS and self._is_right(clock):
+            return None
         return _Wait(call, self._clocks, clock, deadline, word).look(is_held=False)
 
     def _word_of(self, futex: SystemCall) -> Word:
         address, _, expected, *_ = futex.arguments
         if futex.thread not in self._processes:
-            self._processes[futex.thread] = futex.process()
+            self._processes[futex.thread] = process = futex.process()
+            self._thread_counts[process] += 1
         return Word(
             self._processes[futex.thread], address, struct.pack("=I", expected & 0xFFFF_FFFF)
         )

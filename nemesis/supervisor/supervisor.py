@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
-from hearsay.nemesis.supervisor.call import SideEffect, SystemCall, quick_libc
+from hearsay.nemesis.supervisor.call import AFTERMATH_NS, SideEffect, SystemCall, quick_libc
 from hearsay.nemesis.supervisor.handler import (
     Answer,
     Decision,
@@ -43,6 +43,8 @@ from hearsay.system_under_test.processes.hand_over import ARCHITECTURES, KILLABL
 _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32
 _BATCH_MAX: Final = 64
+LOAD_MAX: Final = 1 / 3
+"""A supervisor that works for a greater share of the time slows its node down severely."""
 SCAN_MIN_NS: Final = 1 * MS
 SCAN_MAX_NS: Final = 16 * MS
 """The bounds of the interval between scans of the watched words; it grows while a node is quiet."""
@@ -91,6 +93,12 @@ class Supervisors(Attachment):
         what = self._supervisors[node].side_effect if node in self._supervisors else ""
         return what and f"Hearsay may have caused the trouble of {node}: {what}"
 
+    def overload(self) -> str:
+        """Say which node has lately been slowed down by its supervisor; mostly ""."""
+        slowed = [node for node, it in self._supervisors.items() if it.load > LOAD_MAX]
+        why = "its supervisor could not keep up with the system calls; use other faults"
+        return f"Hearsay has slowed down {slowed[0]}: {why}" if slowed else ""
+
     def close(self) -> None:
         for supervisor in self._supervisors.values():
             supervisor.close()
@@ -129,6 +137,7 @@ class Supervisor:
         self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
         self._side_effect = (0, "")
         """Until when the side effect that lasts longest may matter, and its description."""
+        self._load = (0, 0.0)
         self._last_call_ns = 0
         self._scan_due_ns = math.inf
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -149,6 +158,12 @@ class Supervisor:
         """What supervision has lately done to the node that no fault called for; mostly nothing."""
         until_ns, description = self._side_effect
         return description if self._clock.now() < until_ns else ""
+
+    @property
+    def load(self) -> float:
+        """The share of about the last ``AFTERMATH_NS`` that the thread has spent working."""
+        time, share = self._load
+        return share * math.exp((time - self._clock.now()) / AFTERMATH_NS)
 
     def forget_side_effect(self) -> None:
         self._side_effect = (0, "")
@@ -175,7 +190,8 @@ class Supervisor:
         """Wait for something to do, and do it; return ``False`` when asked to end."""
         due = min([self._scan_due_ns, *(held.due for held in self._held)])
         wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
-        for descriptor, events in self._poll.poll(wait_ms):
+        ready, began = self._poll.poll(wait_ms), self._clock.now()
+        for descriptor, events in ready:
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
                     return False
@@ -189,6 +205,8 @@ class Supervisor:
             self._pass_on(math.inf if self._has_failed else self._clock.now())
         if self._scan_due_ns <= self._clock.now():
             self._scan()
+        now = self._clock.now()
+        self._load = (now, min(1.0, self.load + (now - began) / AFTERMATH_NS))
         return True
 
     def _drain(self, listener: SeccompListener) -> None:

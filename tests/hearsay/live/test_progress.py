@@ -62,6 +62,29 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     assert ("n0: compacting" in said) == bool(code)
 
 
+@pytest.mark.deep
+@pytest.mark.parametrize(("threads", "code"), [(0, 1), (30, 3)])
+def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
+    project: Path, threads: int, code: int
+) -> None:
+    waiting = (
+        "def wait():\n"
+        "    while True: threading.Event().wait(0.001)\n"
+        f"for _ in range({threads}):\n"
+        "    threading.Thread(target=wait).start()\n"
+    )
+    edit(project / "server.py", "asyncio.run(", f"import threading\n{waiting}asyncio.run(")
+    never = (
+        "    def unsettled(self, nodes):\n"
+        "        return 'it lags' if (nodes[0].directory / 'store.log').read_text() else None\n\n"
+    )
+    edit(project / "system.py", "    def command(", f"{never}    def command(")
+    fast = 'at = "1 s"\nlasts = "1 s"\nkind = "clock:rate"\ntarget = "all"\nppm = 1000000'
+    (project / "fast.toml").write_text(f"[[fault]]\n{fast}")
+    said, _ = run(project, "--schedule fast.toml --time 3 --timeout 30s", code)
+    assert ("Hearsay has slowed down n0" in said) == bool(threads)
+
+
 def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Path) -> None:
     dies = (
         "            if 'n1' in self.log.name or Path('dead').exists():\n"

@@ -176,6 +176,19 @@ async def test_a_jump_ends_a_wait_that_began_before_it(clock: NodeClock, static:
         assert await waiting == [25, 25, 25, 0]
 
 
+async def test_many_threads_are_held_only_on_a_wrong_clock(
+    clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(clocks, "MANY_THREADS", 1)
+    monkeypatch.setattr(clocks, "_Wait", waits := Mock(wraps=clocks._Wait))
+    async with running(clock, [static]) as program:
+        await program.shown("signal")
+        assert not waits.called
+        await clock.impose(Skewed(HOUR))
+        await program.shown("signal")
+        assert waits.called
+
+
 async def test_a_signal_ends_a_wait_that_the_supervisor_holds(
     clock: NodeClock, static: str
 ) -> None:
