@@ -38,8 +38,21 @@ from tests.sampling import deep_after
 THERE, BACK = Link("a", "b"), Link("b", "a")
 HOUR = Nanos(3_600 * SECOND)
 HOLDS, HOLDS_END = Slow(HOUR), SlowClose(HOUR)
-MILD = (Slow(Nanos(MS), Nanos(MS)), Throttled(900_000), Splitting(Nanos(1_000)), Lossy())
-HARSH = (Cut(), Cut(), Refusing(), HalfOpen(), Crowded(2), Severing(0.2), Flapping(Nanos(2 * MS)))
+MILD: Sequence[Condition] = (
+    Slow(Nanos(MS), Nanos(MS)),
+    Throttled(900_000),
+    Splitting(Nanos(1_000)),
+    Lossy(),
+)
+HARSH: Sequence[Condition] = (
+    Cut(),
+    Cut(),
+    Refusing(),
+    HalfOpen(),
+    Crowded(2),
+    Severing(0.2),
+    Flapping(Nanos(2 * MS)),
+)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -173,6 +186,7 @@ class Echo:
     async def call(self, requests: list[bytes], timeout_s: float) -> bool:
         """Return whether the call has succeeded; check its replies."""
         self.sent.update(requests)
+        method: grpc.aio.StreamStreamMultiCallable[bytes, bytes]
         method = self._channel.stream_stream("/Fuzz/Echo")
         expected = iter(requests)
         try:
@@ -189,7 +203,7 @@ async def test_grpc_calls(seed: int) -> None:
     rng, may_repeat = random.Random(seed), seed % 2
     kinds = [kind for kind in RpcFaultKind if may_repeat or kind is not RpcFaultKind.DUPLICATE]
     of_calls = [RpcFault(kind, (), 0.3, Nanos(10 * MS)) for kind in kinds]
-    conditions = (*MILD, *HARSH, *of_calls * 6, Lossy(0.05, 0.2 * may_repeat, 0.2))
+    conditions: list[Condition] = [*MILD, *HARSH, *of_calls * 6, Lossy(0.05, 0.2 * may_repeat, 0.2)]
     options = [(f"grpc.{it}_reconnect_backoff_ms", 100) for it in ("initial", "max")]
     with LoopErrors():
         async with (
@@ -197,7 +211,9 @@ async def test_grpc_calls(seed: int) -> None:
             grpc.aio.insecure_channel("{}:{}".format(*layer.address("a", "b")), options) as channel,
         ):
             echo, nemesis = Echo(channel), Nemesis(layer, rng, conditions)
-            methods = {"Echo": grpc.stream_stream_rpc_method_handler(echo.serve)}
+            methods: dict[str, grpc.RpcMethodHandler[bytes, bytes]] = {
+                "Echo": grpc.stream_stream_rpc_method_handler(echo.serve)
+            }
             server = grpc.aio.server(
                 handlers=[grpc.method_handlers_generic_handler("Fuzz", methods)]
             )
