@@ -59,6 +59,7 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
     ],
     "differential": [(PYTHON, "-m", "tests.checker.transactions.differential")],
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
+    "witness": [(PYTHON, "-m", "tests.witness")],
 }
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
@@ -245,7 +246,7 @@ def docs(session: nox.Session) -> None:
 
 @nox.session
 def soak(session: nox.Session) -> None:
-    """Run tests that take up to hours: properties, definition, differential or endurance.
+    """Run very long tests: properties, definition, differential, endurance or witness.
 
     The first argument names one of them; by default all run.  Further arguments go to that test.
     """

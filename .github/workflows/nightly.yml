@@ -103,6 +103,18 @@ jobs:
       - run: ./setup
       - run: .venv/bin/nox -s soak -- properties
 
+  witness:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: ./setup
+      - run: .venv/bin/nox -s soak -- witness
+
   databases:
     runs-on: ubuntu-latest
     timeout-minutes: 90

@@ -1,0 +1,116 @@
+"""Run the witness under faults, and compare its diaries with the journal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import permutations, product
+from pathlib import Path
+from typing import assert_never
+
+import msgspec
+
+import hearsay
+from hearsay.base.names import MS, SECOND
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied
+from hearsay.histories.journal import read_journal
+from tests.witness.node import Entry
+from tests.witness.system import Witness
+
+LATENCY_NS = 300 * MS
+"""The latency of every ``slow`` fault."""
+CAUSES = {"ENOSPC": "disk:full", "EROFS": "disk:read-only", "EIO": "disk:fail-sync"}
+JOURNAL_LAG_NS = SECOND // 2
+"""The journal has the beginning and the end of a fault only after they have taken effect."""
+RESTART_MAX_NS = 3 * SECOND
+"""It has the end of a disk fault only after the node's restart."""
+
+
+@dataclass(frozen=True, slots=True)
+class Period:
+    """A fault, with the true times at which it was journaled."""
+
+    fault: FaultBegan
+    began_ns: int
+    ended_ns: int
+
+    def covers(self, entry: Entry) -> bool:
+        """Return whether the fault was certainly active all the time of ``entry``."""
+        lag_ns = RESTART_MAX_NS if self.fault.kind.startswith("disk") else JOURNAL_LAG_NS
+        return self.began_ns < entry.began_ns and entry.ended_ns < self.ended_ns - lag_ns
+
+
+def audit(schedule: Path, seconds: int, network: str = "proxies") -> dict[str, object]:
+    """Make a run beside ``schedule``; return each violated law with an example."""
+    store = schedule.parent
+    run = hearsay.run(
+        Witness, schedule=schedule, time=seconds, rate=20, network=network, store=store
+    )
+    assert run.directory is not None
+    events = read_journal(run.directory.journal).events
+    origin_ns = run.directory.read_record().clock_origin_ns
+    ends = {it.fault: it.time for it in events if isinstance(it, FaultEnded)}
+    periods = [
+        Period(it, origin_ns + it.time, origin_ns + ends[it.fault])
+        for it in events
+        if isinstance(it, FaultBegan)
+    ]
+    entries = [
+        msgspec.json.decode(line, type=Entry)
+        for diary in sorted(run.directory.nodes.glob("*.diary"))
+        for line in diary.read_bytes().splitlines()
+        if line.endswith(b"}")
+    ]
+    found: dict[str, object] = {law: it for it in entries for law in violations(it, periods)}
+    found |= {f"{it.node} does not die by itself": it for it in events if isinstance(it, NodeDied)}
+    if missing := missing_work(entries, max(it.ended_ns for it in periods)):
+        found["everything works after healing"] = missing
+    return found
+
+
+def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
+    """Yield the laws that ``entry`` violates."""
+    throughout = [it.fault for it in periods if it.covers(entry)]
+    earlier = [
+        it
+        for it in periods
+        if entry.node in it.fault.nodes and it.began_ns - JOURNAL_LAG_NS < entry.ended_ns
+    ]
+    kinds = {it.kind for it in throughout if entry.node in it.nodes}
+    match entry.kind:
+        case "received":
+            kinds |= {it.kind for it in throughout if entry.detail in it.nodes}
+            if any((entry.detail, entry.node) in it.cuts for it in throughout):
+                yield "nothing crosses a cut"
+            if "connections:refuse" in kinds:
+                yield "a refusing link carries nothing"
+            is_slow = not kinds.isdisjoint(("slow", "slow:uniform"))
+            if is_slow and entry.ended_ns - entry.began_ns < LATENCY_NS:
+                yield "a slow link is slow"
+        case "stored":
+            if "disk:read-only" in kinds:
+                yield "a read-only disk stores nothing"
+        case "disk error":
+            causes = {it.fault.kind for it in earlier if entry.began_ns < it.ended_ns}
+            if CAUSES.get(entry.detail) not in causes:
+                yield "a disk has only the errors of its faults"
+        case "lost":
+            if entry.detail != "unsynced":
+                yield "synced data survive"
+            elif not any(it.fault.kind.startswith("power") for it in earlier):
+                yield "only a power loss takes unsynced data"
+        case "waited":
+            if "pause" in kinds:
+                yield "a paused node does nothing"
+        case "violation":
+            yield entry.detail
+        case _:
+            assert_never(entry.kind)
+
+
+def missing_work(entries: Sequence[Entry], healed_ns: int) -> set[tuple[str, str]]:
+    """Return each node with a sender that it has not heard since then, or a thing not done."""
+    nodes = ("n0", "n1", "n2")
+    expected = {*permutations(nodes, 2), *product(nodes, ("stored", "waited"))}
+    later = (it for it in entries if it.began_ns > healed_ns)
+    return expected - {(it.node, it.detail if it.kind == "received" else it.kind) for it in later}
