@@ -27,7 +27,7 @@ from hearsay.nemesis.clocks.leased_time import (
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Evidence
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockFault
-from hearsay.nemesis.supervisor.call import SideEffect, SystemCall
+from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Hold, Trap, Word
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
@@ -176,7 +176,7 @@ class Deadlines:
                 case _:
                     pass
             if not all(map(self._is_right, _clocks_of_deadline(call))):
-                call.side_effect = SideEffect(
+                call.side_effect = Interference(
                     f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
                     " make that call follow a wrong clock"
                 )
@@ -292,6 +292,8 @@ def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
             with suppress(FileNotFoundError):  # Not every kernel lists the timers.
                 timer = rf"(?ms)^ID: {first}$.*?^ClockID: (\S+)"
                 return [int(clock) for clock in re.findall(timer, call.describe("timers"))]
+        case _:
+            pass
     return [time.CLOCK_REALTIME, time.CLOCK_MONOTONIC]
 
 

@@ -30,7 +30,7 @@ from hearsay.base.names import MS, PPM, SECOND
 from hearsay.base.wall_clock import monotonic_ns, origin_ns
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.nemesis.supervisor import supervisor
-from hearsay.nemesis.supervisor.call import SideEffect, SystemCall
+from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.executable import sections, segments, string_at
 from hearsay.nemesis.supervisor.handler import Answer, Trap
 from hearsay.system_under_test.processes.linux import TRUE_TIME
@@ -161,7 +161,7 @@ LEASE_NS: Final = 100 * MS
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
-_EARLY: Final = SideEffect(
+_EARLY: Final = Interference(
     "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
     " may have ended too early",
     duration_ns=3 * LEASE_NS,  # The slow lease itself, and the time to notice a death.

@@ -65,7 +65,7 @@ _OPERATIONS: Final = {1: "pwrite64", 2: "fsync", 3: "fdatasync", 8: "pwritev"}
 _Found = TypeVar("_Found")
 
 
-class SideEffect(NamedTuple):
+class Interference(NamedTuple):
     """What supervision does to a node that no fault calls for, and for how long it may matter."""
 
     description: str
@@ -109,7 +109,7 @@ class SystemCall:
         self.arguments: Final = arguments
         self.is_queued: Final = is_queued
         self.stops = False
-        self.side_effect: SideEffect | None = None
+        self.side_effect: Interference | None = None
         self._paths: tuple[str, ...] | None = None
 
     @property

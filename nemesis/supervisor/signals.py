@@ -11,7 +11,7 @@ from contextlib import suppress
 from signal import SIG_DFL, SIG_IGN, Signals
 from typing import Final
 
-from hearsay.nemesis.supervisor.call import SideEffect, SystemCall
+from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Trap
 
 _IRRELEVANT: Final = (
@@ -51,12 +51,12 @@ class SignalHandlers:
         """Note that the node starts anew."""
         self._interrupting.clear()
 
-    def side_effect(self) -> SideEffect | None:
+    def side_effect(self) -> Interference | None:
         """Return what the interruption of a trapped call may have done to the node, if anything."""
         if not self._interrupting:
             return None
         (_, number), program = next(reversed(self._interrupting.items()))
-        return SideEffect(
+        return Interference(
             "a signal arrived while one of its system calls waited for Hearsay's supervisor; that"
             f" call may have failed with EINTR, since {program} handles signal {number} without"
             " SA_RESTART"

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
-from hearsay.nemesis.supervisor.call import AFTERMATH_NS, SideEffect, SystemCall, quick_libc
+from hearsay.nemesis.supervisor.call import AFTERMATH_NS, Interference, SystemCall, quick_libc
 from hearsay.nemesis.supervisor.handler import (
     Answer,
     Decision,
@@ -298,7 +298,7 @@ class Supervisor:
         else:
             listener.answer(cookie, call, decision)
 
-    def _note(self, effect: SideEffect | None) -> None:
+    def _note(self, effect: Interference | None) -> None:
         if effect is not None:
             until_ns = self._clock.now() + effect.duration_ns
             self._side_effect = max(self._side_effect, (until_ns, effect.description))

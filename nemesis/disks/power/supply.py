@@ -26,7 +26,7 @@ from hearsay.nemesis.disks.damage import name_in
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
 from hearsay.nemesis.disks.power.page_cache import PageCache
-from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SideEffect, SystemCall
+from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
@@ -155,7 +155,7 @@ class PowerSupply:
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
             if not self._does_without_io_uring:  # If it asks again, it has survived the refusal.
-                call.side_effect, self._does_without_io_uring = SideEffect(_NO_IO_URING), True
+                call.side_effect, self._does_without_io_uring = Interference(_NO_IO_URING), True
             return Answer(errno.ENOSYS)
         if call.name in WRITES and not (self._follows_writes or call.asks_for_sync):
             return None
