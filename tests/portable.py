@@ -24,9 +24,6 @@ import yaml
 from tests.archives import build_archives
 from tests.processes import ROOT
 
-VERSIONS: Final = ("3", "3.14")
-"""The Pythons to ask for: the newest, and one to fall back on if some wheel is missing for it."""
-
 CONDA_CREATE: Final = ("micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge")
 STEP_MAX_S: Final = 600
 POSTGRES: Final = "--system postgres --nodes 2 --set isolation=repeatable-read"
@@ -98,8 +95,8 @@ def _install(stranger: Stranger, wheel: Path, folder: Path) -> tuple[Path, Path]
         try:
             stranger.run(python, "--version")
             stranger.run(python, "-m", "venv", venv)
-            locked = ("--constraint", ROOT / "requirements.lock", "--only-binary", ":all:")
-            _run(*pip, "download", *locked, "--dest", wheels, wanted, "nox")
+            # Not by requirements.lock: its versions may have no wheels for a new Python.
+            _run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, "nox")
         except (OSError, subprocess.SubprocessError):
             print(f"cannot use {python}; trying the next Python", flush=True)
             continue
@@ -112,19 +109,26 @@ def _install(stranger: Stranger, wheel: Path, folder: Path) -> tuple[Path, Path]
 
 def _pythons(folder: Path) -> Iterator[Path]:
     """Yield interpreters, the newest first; fetch each into ``folder`` only when it is needed."""
-    for version in VERSIONS if shutil.which("micromamba") else ():
-        place = folder / f"conda-{version}"
+    for tool in filter(shutil.which, ("micromamba", "uv")):
         with suppress(subprocess.SubprocessError):
-            # Links would lead into micromamba's cache, in our home.
-            _run(*CONDA_CREATE, "--always-copy", "-p", place, f"python={version}")
-            yield place / "bin" / "python"
-    for version in VERSIONS if shutil.which("uv") else ():
-        place = folder / f"uv-{version}"
-        with suppress(subprocess.SubprocessError):
-            _run("uv", "python", "install", "--no-bin", "--install-dir", place, version)
-            yield from sorted(place.glob("*/bin/python3"))[:1]
+            yield (newest := _fetch(tool, "3", folder))
+            # Just after a release, some wheels are missing for it.
+            version = subprocess.check_output([newest, "--version"], text=True)
+            for minor in range(int(version.split(".")[1]) - 1, sys.version_info.minor, -1):
+                yield _fetch(tool, f"3.{minor}", folder)
     yield Path(sys.executable).resolve()
     yield Path("/usr/bin/python3")
+
+
+def _fetch(tool: str, version: str, folder: Path) -> Path:
+    """Install the newest Python whose version begins with ``version``, and return its path."""
+    prefix = folder / f"{tool}-{version}"
+    if tool == "uv":
+        _run("uv", "python", "install", "--no-bin", "--install-dir", prefix, version)
+        return min(prefix.glob("*/bin/python3"))
+    # Links would lead into micromamba's cache, in our home.
+    _run(*CONDA_CREATE, "--always-copy", "-p", prefix, f"python={version}")
+    return prefix / "bin" / "python"
 
 
 def _try_nightly(stranger: Stranger, hearsay: Path, wheels: Path) -> None:

@@ -52,16 +52,17 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
         least: The smallest value, if it is a number.
         most: The largest value, if it is a number.
     """
-    return cast("T", _Declaration(default, meaning, (least, most)))
+    declaration = _Declaration(cast("Any", default))
+    declaration.meaning, declaration.bounds = meaning, (least, most)
+    return cast("T", declaration)
 
 
 class _Declaration(staticmethod):  # type: ignore[type-arg]
     """Reads as its default.  ``staticmethod`` does that in C: generators read options often."""
 
-    def __init__(self, default: Any, meaning: str, bounds: tuple[int, int]) -> None:
-        super().__init__(default)
-        self.meaning: Final = meaning
-        self.bounds: Final = bounds
+    # They are no arguments, because since Python 3.15 ``staticmethod.__new__`` takes only one.
+    meaning: str
+    bounds: tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
