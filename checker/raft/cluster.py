@@ -281,6 +281,22 @@ class Cluster:
                     blamed=sighting,
                 )
 
+    def unexercised(self) -> dict[Invariant, str]:
+        """Return the invariants that apply only to events which never came, with those events."""
+        needs: dict[Invariant, str] = {}
+        first = cut(self.committed, min(1, self.committed.index)).commit_term
+        if first is None or all(term <= first for term in self.leaders):
+            kept = (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_KEPT)
+            needs |= dict.fromkeys(kept, "an election after a commit")
+        if not self._requests:
+            answers = (Invariant.ACKNOWLEDGED_KEPT, Invariant.EXACTLY_ONCE)
+            needs |= dict.fromkeys(answers, "an acknowledged write")
+        if not self._images:
+            needs[Invariant.SNAPSHOT] = "a snapshot"
+        if not self.memberships.has_changes:
+            needs[Invariant.MEMBERSHIP] = "a change of membership"
+        return needs
+
     def _check_origins(self, findings: Violations) -> None:
         """Check that no term or entry came from nowhere.
 

@@ -19,6 +19,7 @@ from hearsay.histories.cluster.trace import (
 )
 
 _PAPER = "Ongaro & Ousterhout 2014"
+_COMMITS: Final = "log and commit index, or committed events and one appended event for each entry"
 
 
 class Invariant(Enum):
@@ -66,17 +67,16 @@ class Invariant(Enum):
 
 
 NEEDS: Final = {
-    Invariant.ELECTION_SAFETY: "roles with terms, by status or role_changed events",
-    Invariant.TERMS: "a leader's terms, by status or role_changed events",
-    Invariant.DETERMINISM: "digests of states, by status or applied events",
-    Invariant.LOG_MATCHING: "entries with terms, by log or appended events",
-    **dict.fromkeys(
-        (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT),
-        "log and commit index, or committed events and one appended event for each entry",
-    ),
-    Invariant.STATE_MACHINE_SAFETY: "applied events with digests",
+    Invariant.ELECTION_SAFETY: "clear roles with terms of two nodes, by status or role_changed",
+    Invariant.TERMS: "a new term or a restart of a leader, by status or role_changed events",
+    Invariant.DETERMINISM: "two digests of one state, by status or applied events",
+    Invariant.LOG_MATCHING: "one entry with its term on two nodes, by log or appended events",
+    Invariant.LEADER_COMPLETENESS: f"an election after a commit, by {_COMMITS}",
+    Invariant.COMMITTED_AGREE: "one commit on two nodes, by log and commit index or by events",
+    Invariant.COMMITTED_KEPT: f"a log after a commit, by {_COMMITS}",
+    Invariant.STATE_MACHINE_SAFETY: "two applied events with digests for one entry",
     Invariant.APPLIED_COMMITTED: "appended and applied events with digests",
-    Invariant.ONE_VOTE: "vote_told events",
+    Invariant.ONE_VOTE: "two vote_told events of one node",
     Invariant.COMMIT_POINTS: "booted and committed events",
     Invariant.LEADER_APPEND_ONLY: "booted, role_changed, appended and truncated events",
 }
@@ -147,11 +147,15 @@ class _Finding:
 class Violations:
     """The violations found so far: for each invariant, the first violation and a count.
 
-    Whoever has had the evidence to check an invariant adds it to ``checked``.
+    Attributes:
+        checked: The invariants that were exercised: some evidence could have broken them.  A fact
+            that was compared with no other is no such evidence.
+        needs: The evidence that would exercise an invariant.
     """
 
     def __init__(self) -> None:
         self.checked: set[Invariant] = set()
+        self.needs = dict(NEEDS)
         self._found: dict[Invariant, _Finding] = {}
 
     def __bool__(self) -> bool:
@@ -201,7 +205,7 @@ class Violations:
 
     def copy(self) -> Violations:
         other = Violations()
-        other.checked = set(self.checked)
+        other.checked, other.needs = set(self.checked), dict(self.needs)
         other._found = {
             invariant: replace(found, seen_on=found.seen_on.copy())
             for invariant, found in self._found.items()
@@ -209,19 +213,19 @@ class Violations:
         return other
 
     def scope(self) -> InvariantScope:
-        """Return which invariants were checked, and what each of the others would need."""
+        """Return which invariants were exercised, and what each of the others would need."""
         checked = self.checked | self._found.keys()
         return InvariantScope(
             checked=tuple(each.kind for each in Invariant if each in checked),
             unchecked={
-                each.kind: NEEDS.get(each, COMPLETE)
+                each.kind: self.needs.get(each, COMPLETE)
                 for each in (*NEEDS, *Invariant)
                 if each not in checked
             },
         )
 
     def valid(self, observed: Observations, note: str) -> Valid:
-        """Return the verdict that the invariants that could be checked hold."""
+        """Return the verdict that the invariants that were exercised hold."""
         scope = self.scope()
         some = f"{len(scope.checked)} of Raft's {len(Invariant)}"
         which = some if scope.unchecked else f"all {len(Invariant)} of Raft's"

@@ -43,7 +43,7 @@ class _LeaderLog:
 class Ledger:
     """The facts from one source, and the checks between them.
 
-    Each method notes in ``findings`` which invariants it had evidence for.  Digests of different
+    Each method notes in ``findings`` which invariants it has exercised.  Digests of different
     sources need not be comparable, so each source has its own ledger; they share ``leaders``.
     """
 
@@ -65,7 +65,6 @@ class Ledger:
 
     def record_leader(self, term: int, here: Witness) -> None:
         """Record that ``here.node`` led ``term``."""
-        self.findings.checked.add(Invariant.ELECTION_SAFETY)
         first = self.leaders.setdefault(term, here)
         if first.node != here.node:
             self.findings.report(
@@ -87,8 +86,8 @@ class Ledger:
         if entry.index <= self._first_of_term.setdefault(entry.term, entry).index:
             self._first_of_term[entry.term] = entry
         if entry.digest is not None:
-            self.findings.checked.add(Invariant.LOG_MATCHING)
             other = self._entries.setdefault(place, entry)
+            self._note_comparison(Invariant.LOG_MATCHING, other, entry)
             if other.contradicts(entry):
                 self._report_logs(
                     Invariant.LOG_MATCHING,
@@ -98,8 +97,8 @@ class Ledger:
                     [entry],
                 )
         if before is not None and before.term is not None:
-            self.findings.checked.add(Invariant.LOG_MATCHING)
             other_before, other = self._before.setdefault(place, (before, entry))
+            self._note_comparison(Invariant.LOG_MATCHING, other, entry)
             if other_before.term != before.term:
                 self._report_logs(
                     Invariant.LOG_MATCHING,
@@ -118,7 +117,7 @@ class Ledger:
             _keep_last(self._undated, entry.term, entry)
         elif entry.digest is None:
             return
-        self.findings.checked.add(Invariant.COMMITTED_AGREE)
+        self._note_comparison(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
         if other := _contradicted(self._committed, entry):
             self._report_logs(
                 Invariant.COMMITTED_AGREE,
@@ -148,9 +147,10 @@ class Ledger:
             )
         if result is None:
             return
-        self.findings.checked.add(Invariant.DETERMINISM)
         # Nodes that applied another entry than the first must still agree on its result.
         which = (entry.index, entry.term, entry.digest) if other else (entry.index,)
+        if which in self._results:
+            self.findings.checked.add(Invariant.DETERMINISM)
         known, first = self._results.setdefault(which, (result, here))
         if known != result:
             self.findings.report(
@@ -162,7 +162,8 @@ class Ledger:
 
     def record_state(self, index: int, digest: int | str, here: Witness) -> None:
         """Record the digest of a node's state when it had applied the log up to ``index``."""
-        self.findings.checked.add(Invariant.DETERMINISM)
+        if index in self._states:
+            self.findings.checked.add(Invariant.DETERMINISM)
         known, first = self._states.setdefault(index, (digest, here))
         if known != digest:
             self.findings.report(
@@ -182,7 +183,7 @@ class Ledger:
         logs = sorted((*self._leader_logs, *self._logs_by_entries()), key=lambda log: log.term)
         terms = self.leaders.keys() | self._first_of_term.keys()
         undated = self._undated if knows_all_terms else {}
-        if logs and (self._dated or undated):
+        if logs and _last_before(self._dated | undated, logs[-1].term):
             self.findings.checked.add(Invariant.LEADER_COMPLETENESS)
         for log in logs:
             if (entry := _last_before(self._dated, log.term)) and self._lacks(log, entry):
@@ -192,6 +193,13 @@ class Ledger:
                 lacking = {each.term for each in later if self._lacks(each, entry)}
                 if all(term <= log.term or term in lacking for term in terms):
                     self._report_gap(log, entry)
+
+    def _note_comparison(
+        self, invariant: Invariant, known: KnownEntry | None, entry: KnownEntry
+    ) -> None:
+        """Count ``invariant`` as exercised, unless one node has only shown its entry again."""
+        if known is not None and known.seen.node != entry.seen.node:
+            self.findings.checked.add(invariant)
 
     def _logs_by_entries(self) -> Iterable[_LeaderLog]:
         """Yield what each term's first entry tells of the log of the leader that created it."""

@@ -16,6 +16,10 @@ class ReportedMemberships:
         self._initial: dict[str, tuple[str, ...]] = {}
         self._counted: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], Sighting]] = {}
 
+    @property
+    def has_changes(self) -> bool:
+        return bool(self._named)
+
     def name(self, entry: Prefix, voters: tuple[str, ...], here: Sighting) -> None:
         """Record that, according to one node, ``entry`` changes the membership to ``voters``."""
         known, first = self._named.setdefault(entry, (voters, here))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass
-from typing import assert_never
+from typing import Final, assert_never
 
 from hearsay.checker.raft.cluster import Cluster, TraceEvidence
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
@@ -42,6 +42,16 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.quantities import format_count
 
+_BETWEEN_NODES: Final = (
+    Invariant.ELECTED,
+    Invariant.ELECTION_SAFETY,
+    Invariant.ONE_VOTE,
+    Invariant.LOG_MATCHING,
+    Invariant.COMMITTED_AGREE,
+)
+_BETWEEN_APPLIES: Final = (Invariant.STATE_MACHINE_SAFETY, Invariant.DETERMINISM)
+"""The ledger notes whether these were exercised."""
+
 
 class MalformedTrace(ValueError):
     """A trace has an event with an impossible value; the message names node, line and field."""
@@ -66,7 +76,6 @@ class RaftMonitor:
     def __init__(self, ledger: Ledger | None = None) -> None:
         ledger = ledger or Ledger(Violations(), {})
         self._findings = ledger.findings
-        self._findings.checked.update(Invariant)
         self._cluster = Cluster(ledger)
         self._nodes: dict[str, _Node] = {}
         self._events = 0
@@ -99,6 +108,9 @@ class RaftMonitor:
             for waiting in self._waiting:
                 waiting.report_unknown_snapshot(findings)
         self._cluster.finish(evidence, findings)
+        needs = self._unexercised()
+        findings.needs |= needs
+        findings.checked |= set(Invariant) - needs.keys()
         if findings:
             return Invalid(findings.anomalies(), scope=findings.scope())
         silent = sorted(evidence.silent)
@@ -122,6 +134,18 @@ class RaftMonitor:
             f" terms with a leader: {len(cluster.leaders):,}",
         )
 
+    def _unexercised(self) -> dict[Invariant, str]:
+        """Return the invariants that nothing could have broken, each with what it would need."""
+        needs = self._cluster.unexercised()
+        for invariant in _BETWEEN_APPLIES:
+            if invariant not in self._findings.checked:
+                needs[invariant] = "an entry that is applied twice"
+        if len(self._nodes) < 2:
+            needs |= dict.fromkeys(_BETWEEN_NODES, "a second node")
+        if all(node.boots < 2 for node in self._nodes.values()):
+            needs[Invariant.RECOVERY] = "a restart"
+        return needs
+
     def _evidence(self) -> TraceEvidence:
         everybody = set(self._nodes).union(*(node.members for node in self._nodes.values()))
         complete = {name for name, node in self._nodes.items() if node.complete}
@@ -139,7 +163,7 @@ class _Node:
         self._findings = findings
         self._ballot = Ballot(name, findings)
         self._replica = Replica(name, cluster, findings)
-        self._boots = 0
+        self.boots = 0
         self._runs = False
         self._stands = False
         self._recovering = False
@@ -192,7 +216,7 @@ class _Node:
 
     def _take(self, event: NodeEvent) -> bool:
         log = None
-        if isinstance(event, SnapshotInstalled) and self._boots:
+        if isinstance(event, SnapshotInstalled) and self.boots:
             log = self._cluster.find(event.index, event.term, event.log_digest)
             if log is None:
                 return False
@@ -211,7 +235,7 @@ class _Node:
         An event before the first boot cannot be judged: the start of the trace is missing.  An
         event after a stop is a violation in itself, but is still judged like any other.
         """
-        if not self._boots:
+        if not self.boots:
             self._from_the_start = False
             return False
         self._runs = True
@@ -293,8 +317,8 @@ class _Node:
         self._cluster.record_election(event.term, log, self._replica.voters, here)
 
     def _booted(self, event: Booted, here: Sighting) -> None:
-        first = not self._boots
-        self._boots += 1
+        first = not self.boots
+        self.boots += 1
         if event.incarnation <= self._durable_incarnation:
             self._findings.report(
                 Invariant.RECOVERY,

@@ -61,6 +61,8 @@ def record_steps(
             count += 1
             if count % EVENTS_PER_LOOK == 0 and deadline():
                 raise OutOfTime(f"after {count:,} events")
+    if ledger.leaders and sum(map(bool, kinds)) > 1:
+        ledger.findings.checked.add(Invariant.ELECTION_SAFETY)
     # A leader that commits leaves its term in its own trace, and in the logs of a majority.
     all_tell = all(each & {"role_changed", "appended"} for each in kinds)
     ledger.finish(knows_all_terms=all_tell or 2 * appending > len(kinds))
@@ -143,6 +145,8 @@ class _Node:
         if step.type == "booted" or not self._habits.tells_restarts:
             self._forget_life()
         entry = KnownEntry(step.index or 0, step.term, _comparable(step.digest), here)
+        if self._committed and step.type in ("appended", "truncated"):
+            self._findings.checked.add(Invariant.COMMITTED_KEPT)
         match step.type:
             case "booted":
                 self._boot(step, here)
@@ -187,7 +191,6 @@ class _Node:
         if step.candidate is not None:
             self._vote(self._unsent_votes, term, step.candidate, here)
         if step.role == LEADER:
-            self._findings.checked.add(Invariant.TERMS)
             self._ledger.record_leader(term, here)
             self._bind(term, here, None)
             if self._habits.tells_abdication:
@@ -216,7 +219,7 @@ class _Node:
     def _vote(
         self, votes: dict[int, tuple[str, Witness]], term: int, vote: object, here: Witness
     ) -> None:
-        if votes is self._votes or self._habits.tells_restarts:
+        if votes or self._votes:
             self._findings.checked.add(Invariant.ONE_VOTE)
         first, seen = self._votes.get(term) or votes.setdefault(term, (str(vote), here))
         if first != str(vote):
@@ -226,7 +229,8 @@ class _Node:
     def _rise(self, invariant: Invariant, value: int, what: str, here: Witness) -> None:
         """Check that ``value`` is not below an earlier one of the same life."""
         if (peak := self._peaks.get(invariant)) is not None:
-            self._findings.checked.add(invariant)
+            if invariant is not Invariant.STATE_MACHINE_SAFETY:  # Order is only a part of that.
+                self._findings.checked.add(invariant)
             if value < peak[0]:
                 self._report_fall(invariant, peak, value, what, here)
                 return
@@ -289,7 +293,6 @@ class _Node:
             self._bind(leader_term, last.seen, None)
         self._ledger.record_commit(last, leader_term)
         for entry in self._log.commit(last.index):
-            self._findings.checked.add(Invariant.COMMITTED_KEPT)
             self._committed[entry.index] = known = replace(entry, seen=_Both(entry.seen, last.seen))
             self._ledger.record_commit(known)
 

@@ -49,12 +49,15 @@ def claims(life: PolledLife) -> Iterator[Claim]:
         if term is None or not leads_now or not streak.held(HOLD_NS):
             continue
         before = streaks[k - 1].polls[-1] if k else streak.polls[0]
-        if led_before and not streak.rests:
+        # Without indexes a node cannot show that it works, so only time tells against a stall.
+        is_long = progress(streak.status) is None and streak.held(LONG_NS)
+        outlasts_stall = is_long and life.without_faults_ns(streak) >= STALL_MAX_NS
+        if led_before and not (streak.rests or outlasts_stall):
             continue
-        if _may_have_led(before.status, term) and not streak.is_certain():
+        if _may_have_led(before.status, term) and not (streak.is_certain() or is_long):
             continue
         later = (each.status.term for each in streaks[k:] if each.status.term != term)
-        is_certain = term in at_rest or (streak.is_certain() and not leads_next)
+        is_certain = outlasts_stall or term in at_rest or (streak.is_certain() and not leads_next)
         yield Claim(term, streak, is_certain, next(later, None), before.asked)
 
 
@@ -67,7 +70,7 @@ def _may_have_led(before: Status, term: int) -> bool:
 def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:
     """Enter in ``ledger`` who led which terms, as far as no lagging term explains their claims."""
     made = [claim for life in lives for claim in claims(life)]
-    if made:
+    if made and _rules_out_rivals(lives):
         ledger.findings.checked.add(Invariant.ELECTION_SAFETY)
     leaders: dict[int, str] = {}
     for term in sorted({claim.term for claim in made}, reverse=True):
@@ -80,6 +83,24 @@ def record_leaders(lives: Sequence[PolledLife], ledger: Ledger) -> None:
         earlier = (each for each in rivals if _since(each) + HOLD_NS <= certain[0].after)
         for claim in (*earlier, *certain):
             ledger.record_leader(term, claim.streak.seen(f"led term {term}"))
+
+
+def _rules_out_rivals(lives: Sequence[PolledLife]) -> bool:
+    """Return whether several nodes told roles and terms, and no two claimed one term for long.
+
+    A stall may explain such claims, so they prove no violation; but neither the opposite.
+    """
+    nodes: set[str] = set()
+    leaders: dict[int, str] = {}
+    for life in lives:
+        for streak in life.streaks(lambda status: (status.term, status.role)):
+            node, term, role = streak.polls[0].node, streak.status.term, streak.status.role
+            if term is None or role is None:
+                continue
+            nodes.add(node)
+            if role == LEADER and streak.held(HOLD_NS) and leaders.setdefault(term, node) != node:
+                return False
+    return len(nodes) > 1
 
 
 def _since(claim: Claim) -> int:
@@ -96,10 +117,11 @@ def _has_no_other_term(claim: Claim, leaders: dict[int, str]) -> bool:
 def record_states(last_lives: Sequence[PolledLife], ledger: Ledger) -> None:
     """Enter in ``ledger`` the states of nodes that still differ at the end of the run."""
     states = [shown for life in last_lives if (shown := _states(life))]
-    if states:
-        ledger.findings.checked.add(Invariant.DETERMINISM)
     healed = max((life.healed for life in last_lives), default=0)
     for one, other in combinations(states, 2):
+        last = max(one.keys() & other.keys(), default=None)
+        if last is not None and one[last][-1].status.digest == other[last][-1].status.digest:
+            ledger.findings.checked.add(Invariant.DETERMINISM)
         if (index := _lasting_difference(one, other, healed)) is not None:
             for streak in (one[index][-1], other[index][-1]):
                 digest = streak.status.digest
@@ -200,8 +222,9 @@ def check_terms(lives: Sequence[PolledLife], forgot: Sequence[int], findings: Vi
                 if any(since <= time <= until for time in forgot):
                     promise = None
             if promise is None or term >= promise.term:
-                if term in led or _commits(streak):
+                if promise is not None:
                     findings.checked.add(Invariant.TERMS)
+                if term in led or _commits(streak):
                     promise = _Promise(term, term in led, led.get(term, streak))
             elif relapse := _relapse(life, certain, streak, promise):
                 did = "led" if promise.led else "committed entries in"
@@ -265,6 +288,9 @@ HOLD_NS: Final = 4 * SECOND // 10
 LONG_NS: Final = 3 * SECOND
 """The times for which an answer must hold; no field lags for ``LONG_NS`` unless its node stalls."""
 
+STALL_MAX_NS: Final = 5 * SECOND
+"""Without a fault, no node that goes on answering is stalled for this long."""
+
 STEP_MAX_NS: Final = SECOND
 """A longer time between two steps of a node's progress may have been a stall."""
 
@@ -291,11 +317,23 @@ class PolledLife:
     time between two polls counts only up to ``BRIEFLY_NS``, because the node may have been paused;
     that of an answer counts only as far as it is usual.
     ``healed`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
+    ``faults`` has the times during which each fault of the run was active.
     """
 
     polls: Sequence[NodePoll]
     watched_ns: Sequence[int]
     healed: int
+    faults: Sequence[range]
+
+    def without_faults_ns(self, streak: Streak) -> int:
+        """Return the longest time for which ``streak`` was watched while no fault was active."""
+        longest = current = 0
+        watched = zip(streak.polls, streak.watched_ns, strict=True)
+        for (earlier, since), (later, until) in pairwise(watched):
+            is_hit = any(it.start <= later.asked and earlier.asked < it.stop for it in self.faults)
+            current = 0 if is_hit else current + until - since
+            longest = max(longest, current)
+        return longest
 
     def rests_from(self, k: int) -> bool:
         """Return whether the node was watched for long, and without a fault, after ``polls[k]``."""
@@ -367,11 +405,12 @@ def progress(status: Status) -> int | None:
     return min((index for index in indexes if index is not None), default=None)
 
 
-def lives_of(polls: Iterable[NodePoll], healed: int) -> dict[str, list[PolledLife]]:
+def lives_of(polls: Iterable[NodePoll], faults: Sequence[range]) -> dict[str, list[PolledLife]]:
     """Return the lives of each node, oldest first; each node's ``polls`` must be in order.
 
-    ``healed`` is when the run's last fault ended.
+    ``faults`` has the times during which each fault was active.
     """
+    healed = max((fault.stop for fault in faults), default=0)
     lives_by_node: dict[str, list[PolledLife]] = {}
     by_node = sorted(polls, key=lambda poll: poll.node)
     for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
@@ -382,7 +421,7 @@ def lives_of(polls: Iterable[NodePoll], healed: int) -> dict[str, list[PolledLif
             answer_ns = min(earlier.answered - earlier.asked, usual_ns)
             gap_ns = min(later.asked - earlier.answered, BRIEFLY_NS)
             watched_ns.append(watched_ns[-1] + answer_ns + gap_ns)
-        lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns, FOREVER))
+        lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns, FOREVER, faults))
     for lives in lives_by_node.values():
         lives[-1] = replace(lives[-1], healed=healed)
     return lives_by_node

@@ -50,7 +50,7 @@ def record_polls(
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for its faults.
     """
-    lives_by_node = lives_of(polls, _healed(events))
+    lives_by_node = lives_of(polls, _fault_times(events))
     holes = holes_in(lives_by_node)
     everything = [life for lives in lives_by_node.values() for life in lives]
     record_leaders(everything, ledger)
@@ -113,10 +113,10 @@ class Doubts:
         )
 
 
-def _healed(events: Sequence[Event]) -> int:
-    """Return when the last fault ended: 0 if there was none, ``FOREVER`` if one never did."""
+def _fault_times(events: Sequence[Event]) -> list[range]:
+    """Return when each fault was active; one that never ended lasts until ``FOREVER``."""
     ends = {event.fault: event.time for event in events if isinstance(event, FaultEnded)}
-    return max((ends.get(e.fault, FOREVER) for e in events if isinstance(e, FaultBegan)), default=0)
+    return [range(e.time, ends.get(e.fault, FOREVER)) for e in events if isinstance(e, FaultBegan)]
 
 
 def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:

@@ -8,6 +8,7 @@ from typing import assert_never
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import Ending, FailureGroup, KnownSummary, Summary
 from hearsay.checker.outages import without_failover
+from hearsay.checker.raft.findings import Invariant
 from hearsay.histories.quantities import format_count
 
 
@@ -62,9 +63,15 @@ def tested(summary: Summary) -> dict[str, str]:
         "faults": _in_runs(summary.faults) or "none",
         "effects": str(summary.impact) if summary.impact.faults else "",
         "checked": _in_runs(summary.checked) or "nothing",
-        "invariants": ", ".join(summary.invariants),
+        "invariants": _invariants(summary),
     }
     return {title: text for title, text in rows.items() if text}
+
+
+def _invariants(summary: Summary) -> str:
+    exercised = ", ".join(summary.invariants)
+    others = ", ".join(sorted({each.kind for each in Invariant} - set(summary.invariants)))
+    return f"{exercised}; not exercised: {others}" if exercised and others else exercised
 
 
 def counts(verdicts: Mapping[str, int]) -> str:

@@ -28,7 +28,7 @@ from hearsay.judging.judge import run_guarded
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, broken_seals
 
-UNDECIDED: Final = "the nodes say too little to check any invariant"
+UNDECIDED: Final = "no invariant was exercised: nothing that the nodes told could break one"
 
 _MARGIN_NS: Final = 600 * SECOND
 """A time further than this from the run is on another clock, and is ignored."""

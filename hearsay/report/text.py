@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from os.path import commonprefix
@@ -19,7 +19,6 @@ from hearsay.checker.verdict import (
     Anomaly,
     Inconclusive,
     Invalid,
-    InvariantScope,
     Valid,
     Verdict,
     by_time,
@@ -187,17 +186,18 @@ def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
         yield from (f"  {line}" for line in (seen.allowed_in_words, seen.left_out_in_words) if line)
         for verdict in verdicts.values():
             if isinstance(verdict, Valid) and verdict.scope:
-                yield f"  {_held(verdict.scope)}"
+                yield f"  Invariants held: {_best_known(verdict.scope.checked)}."
                 if len(verdicts) == 1:  # Otherwise the list would bury the workload's verdict.
                     yield from (f"  {line}" for line in describe_scope(verdict)[1:])
+                elif verdict.scope.unchecked:
+                    yield f"  Invariants not exercised: {_best_known(verdict.scope.unchecked)}."
 
 
-def _held(scope: InvariantScope) -> str:
-    names = sorted(scope.checked, key=lambda name: name not in _BEST_KNOWN)
+def _best_known(invariants: Iterable[str]) -> str:
+    names = sorted(invariants, key=lambda name: name not in _BEST_KNOWN)
     if len(names) > _NAMES_MAX:
         names[len(_BEST_KNOWN) :] = [f"{len(names) - len(_BEST_KNOWN)} more"]
-    others = f"; not checked: {format_count(len(scope.unchecked), 'other')}"
-    return f"Invariants held: {join_names(names)}{others if scope.unchecked else ''}."
+    return join_names(names)
 
 
 def describe_scope(verdict: Verdict) -> list[str]:
@@ -209,11 +209,8 @@ def describe_scope(verdict: Verdict) -> list[str]:
     by_need: dict[str, list[str]] = {}
     for name, need in scope.unchecked.items():
         by_need.setdefault(need, []).append(name)
-    lacks = (
-        f"{', '.join(names) if len(names) <= _NAMES_MAX else f'{len(names)} more'} (needs {need})"
-        for need, names in by_need.items()
-    )
-    return [f"invariants checked: {', '.join(scope.checked)}", f"not checked: {'; '.join(lacks)}"]
+    lacks = (f"{', '.join(names)} (needs {need})" for need, names in by_need.items())
+    return [f"invariants checked: {', '.join(scope.checked)}", f"not exercised: {'; '.join(lacks)}"]
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:

@@ -28,6 +28,22 @@ def test_a_healthy_run_is_valid_and_says_what_was_looked_at() -> None:
     assert verdict.note == ("39 node events; 3 nodes, 3 entries committed, terms with a leader: 1")
 
 
+def test_an_invariant_holds_only_after_an_event_that_could_break_it() -> None:
+    def needs() -> set[str]:
+        verdict = judge(n0, n1, n2)
+        assert isinstance(verdict, Valid)
+        assert verdict.scope is not None
+        return set(verdict.scope.unchecked.values())
+
+    n0, n1, n2 = healthy()
+    before = needs()
+    n0.take_snapshot()
+    n2.boot()
+    new_leader(n1, n2, 2)
+    assert before - needs() == {"a snapshot", "a restart", "an election after a commit"}
+    assert needs() == {"a change of membership", "an acknowledged write"}
+
+
 def test_no_traces_are_nothing_to_check() -> None:
     verdict = check_traces({}, budget=Budget())
     assert isinstance(verdict, Inconclusive)

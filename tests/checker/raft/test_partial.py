@@ -63,7 +63,7 @@ LAWFUL: Final = {
     "an entry is sent twice": ("append 1 1 a, append 2 1 b, commit 2, append 1 1 a, commit 2",),
     "a commit index is forgotten": ("boot, commit 5, commit 6, boot, commit 2",),
     "a term was not durable": ("boot, follower 1, term 5, boot 1, follower 1",),
-    "a vote was not durable": ("boot, vote 2 n1, boot, vote 2 n2",),
+    "a vote was not durable": ("boot, vote 2 n1, boot, vote 2 n2, vote 3 n2",),
     "a pre-vote asks for the next term": ("boot, leader 3, pre_candidate 4, follower 3",),
     "a crash undoes an overwrite": (
         "append 1 1 a, append 1 2 b, append 2 3 c, commit 2",
@@ -125,12 +125,12 @@ def test_the_least_evidence_proves_a_violation(case: tuple[str, ...]) -> None:
 
 
 def test_a_node_whose_disk_was_damaged_may_forget_its_term() -> None:
-    assert isinstance(judge("leader 3, boot 0", forgetful=["n0"]), Valid)
+    assert isinstance(judge("leader 3, boot 0, leader 1", forgetful=["n0"]), Valid)
     assert isinstance(judge("leader 3, boot 0", forgetful=["n1"]), Invalid)
 
 
 def test_the_verdict_says_what_was_checked_and_what_the_rest_needs() -> None:
-    verdict = judge("leader 1", "leader 2")
+    verdict = judge("leader 1, follower 2", "leader 2")
     assert isinstance(verdict, Valid)
     assert verdict.scope is not None
     assert verdict.scope.checked == ("election safety", "terms never go back")

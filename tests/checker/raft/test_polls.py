@@ -152,6 +152,14 @@ agreed = partial(committed, followers=("n1", "n2"))
 
 BROKEN = {
     "two leaders": (led(1).show("n1", "leader", 1, times=LONG), {Invariant.ELECTION_SAFETY}),
+    "two leaders in turn after a split vote": (
+        Polls()
+        .show("n0", "candidate", 1)
+        .show("n0", "leader", 2, times=LONG)
+        .show("n0", "follower", 2)
+        .show("n1", "leader", 2, times=LONG),
+        {Invariant.ELECTION_SAFETY},
+    ),
     "a second leader that commits for long": (
         led(1).commit("n1", 1, range(LONG), "leader").show("n1", "follower", 3),
         {Invariant.ELECTION_SAFETY},
@@ -403,8 +411,19 @@ def test_polls_show_a_violation(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", LAWFUL)
-def test_lawful_polls_are_valid(name: str) -> None:
-    assert isinstance(verdict := LAWFUL[name].verdict(), Valid), verdict
+def test_lawful_polls_break_nothing(name: str) -> None:
+    assert isinstance(verdict := LAWFUL[name].verdict(), Valid | None), verdict
+
+
+def test_without_indexes_only_a_fault_explains_a_long_second_claim() -> None:
+    polls = led(1).show("n0", "leader", 2, times=2 * LONG).show("n0", "follower", 2)
+    healed = polls.now
+    assert polls.show("n1", "leader", 2).rest("n1").broken().keys() == {Invariant.ELECTION_SAFETY}
+    polls.events += [
+        FaultBegan(time=Nanos(0), fault=0, kind="disk:slow", nodes=("n0",), detail=""),
+        FaultEnded(time=healed, fault=0, evidence=""),
+    ]
+    assert not polls.broken()
 
 
 @pytest.mark.parametrize(
@@ -502,13 +521,20 @@ def test_a_pause_between_polls_is_no_time_in_a_role() -> None:
         (Polls().show("n0", "leader"), set()),
         (Polls().show("n0", term=1, digest="a"), set()),
         (Polls().show("n0", "leader", 1, times=2), set()),
-        (led(1), {Invariant.ELECTION_SAFETY, Invariant.TERMS}),
-        (Polls().commit("n0", 1, range(HELD)), {Invariant.TERMS}),
-        (Polls().show("n0", applied=1, digest="a"), {Invariant.DETERMINISM}),
-        (Polls().show("n0", log="1/1", applied=1), {Invariant.LOG_MATCHING}),
+        (led(1), set()),
+        (led(1).show("n1", "follower", 1), {Invariant.ELECTION_SAFETY}),
+        (led(1).show("n1", "leader", 1), set()),
+        (Polls().commit("n0", 1, range(HELD)), set()),
+        (Polls().commit("n0", 1, range(HELD)).restart("n0").show("n0", term=1), {Invariant.TERMS}),
+        (Polls().apply("n0", "a").apply("n1", "b", step=2), set()),
+        (Polls().apply("n0", "a").apply("n1", "a"), {Invariant.DETERMINISM}),
+        (Polls().show("n0", log="1/1").show("n1", log="2/1"), set()),
+        (Polls().show("n0", log="1/1").show("n1", log="1/1"), {Invariant.LOG_MATCHING}),
+        (Polls().grow("n0", None, 1, "1/1", "2/1", "3/1", "4/1"), {Invariant.COMMITTED_KEPT}),
+        (agreed(), {Invariant.ELECTION_SAFETY, Invariant.LOG_MATCHING, Invariant.COMMITTED_AGREE}),
         (
-            Polls().grow("n0", None, 1, "1/1", "2/1", "3/1", "4/1"),
-            {Invariant.LOG_MATCHING, Invariant.COMMITTED_AGREE, Invariant.COMMITTED_KEPT},
+            committed().show("n1", log="3/1 4/2"),
+            {Invariant.LOG_MATCHING, Invariant.LEADER_COMPLETENESS},
         ),
     ],
 )

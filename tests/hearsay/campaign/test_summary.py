@@ -266,7 +266,11 @@ def test_every_form_shows_the_conditions_of_a_known_failure() -> None:
 def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary], str]) -> None:
     first = replace(ran(0, faults=("kill",)), checked=("bank",), invariants=("log matching",))
     said = render(summary(first, ran(1, faults=("kill", "pause"))))
-    for tested in ("kill (2 runs), pause (1 run)", "bank (1 run)", "log matching"):
+    for tested in (
+        "kill (2 runs), pause (1 run)",
+        "bank (1 run)",
+        "log matching; not exercised: a",
+    ):
         assert tested in said
     assert "invariants" not in render(summary(ran(0))).lower()
 

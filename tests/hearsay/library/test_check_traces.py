@@ -43,11 +43,11 @@ def test_two_leaders_of_a_term_are_invalid(tmp_path: Path, name: str) -> None:
 
 
 def test_text_json_and_report_list_what_was_checked(tmp_path: Path) -> None:
-    verdict = hearsay.check(write(tmp_path, LEADS), report=True)
+    verdict = hearsay.check(write(tmp_path, LEADS, BOOTS), report=True)
     assert verdict.report is not None
     for text in (str(verdict), verdict.report.read_text()):
         assert ": election safety" in text
-        assert "log matching (needs entries" in text
+        assert "log matching (needs one entry" in text
     (tmp_path / "verdict.json").write_text(verdict.to_json())
     assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
 

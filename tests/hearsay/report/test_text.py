@@ -130,11 +130,14 @@ def test_no_number_is_cut_in_two() -> None:
     assert {word.strip("[],") for word in line.split()} == {"1234567", "..."}
 
 
-def test_unchecked_invariants_are_counted_below_a_valid_verdict() -> None:
+def test_unchecked_invariants_are_named_below_a_valid_verdict() -> None:
     scope = InvariantScope(checked=("a",), unchecked={"b": "logs", "c": "logs"})
     judged = {"reads": valid(), "raft": replace(valid(), scope=scope)}
-    assert list(verdict_lines(judged, HISTORY)) == ["  Invariants held: a; not checked: 2 others."]
-    assert "  not checked: b, c (needs logs)" in explanation_lines(judged, HISTORY)
+    assert list(verdict_lines(judged, HISTORY)) == [
+        "  Invariants held: a.",
+        "  Invariants not exercised: b and c.",
+    ]
+    assert "  not exercised: b, c (needs logs)" in explanation_lines(judged, HISTORY)
 
 
 def test_a_valid_verdict_names_the_best_known_invariants_in_one_line() -> None:
