@@ -34,14 +34,26 @@ def final_reads(reads: Iterable[Op], history: History, *, is_ending_known: bool)
 
 def final_indices(history: History) -> frozenset[int]:
     """Return the indices of the reads that the history declares final, for any of their keys."""
+    return frozenset(index for _, index in final_reads_by_key(history))
+
+
+def final_reads_by_key(history: History) -> frozenset[tuple[str, int]]:
+    """Return (key, index of the operation) for each read that the history declares final.
+
+    The key "x" of a transaction on the store "s" is "s/x", as in ``TxnColumns``.
+    """
     if not has_ending(history):
         return frozenset()
     reads: dict[str, list[Op]] = {}
     for op in history.ops:
+        prefix = f"{op.call.key}/" if type(op.call) is Txn and op.call.key else ""
         for key, _ in values_read(op):
-            reads.setdefault(key, []).append(op)
-    finals = (final_reads(of_key, history, is_ending_known=True) for of_key in reads.values())
-    return frozenset(op.index for of_key in finals for op in of_key)
+            reads.setdefault(prefix + key, []).append(op)
+    return frozenset(
+        (key, op.index)
+        for key, of_key in reads.items()
+        for op in final_reads(of_key, history, is_ending_known=True)
+    )
 
 
 def steps_of(call: Call) -> tuple[Call | Micro, ...]:

@@ -6,13 +6,14 @@ load, and most histories hold no transactions.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import model_named
-from hearsay.checker.transactions.options import DEFAULT_MODELS, KeyAssumptions
+from hearsay.checker.consistency_models import implied_by, model_named
+from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
 from hearsay.checker.verdict import Verdict
+from hearsay.histories.ending import final_reads_by_key
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:
@@ -39,6 +40,24 @@ class TransactionChecker:
             budget=budget,
             assumed=self.assumed,
         )
+
+    def with_final_order(self, history: History) -> TransactionChecker | None:
+        """Return a checker for which final reads order the writes; ``None`` if that adds nothing.
+
+        A read of a list shows the order anyway, and so does any read that must not be stale.  A
+        model that allows G0, such as causal consistency, has no order of writes that all share.
+        """
+        implied = {model: implied_by(model_named(model)) for model in self.models}
+        models = tuple(
+            model
+            for model, weaker in implied.items()
+            if "read-uncommitted" in weaker and "strong-snapshot-isolation" not in weaker
+        )
+        if WORKLOADS[self.workload].lists or not models:
+            return None
+        finals = final_reads_by_key(history)
+        assumed = replace(self.assumed or KeyAssumptions(), final_reads=finals)
+        return replace(self, models=models, assumed=assumed) if finals else None
 
     def judgement(self, history: History, budget: Budget) -> TransactionJudgement:
         """Return the full analysis: dependencies, anomalies, and the models that they rule out."""

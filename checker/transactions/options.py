@@ -45,7 +45,10 @@ class KeyAssumptions:
 
     ``sequential_keys``: all processes see the key's values in the same order.
     ``linearizable_keys``: that order also agrees with real time.
+    ``final_reads``: pairs of a key and the index of an operation that read its final value, which
+    comes after every write that was acknowledged before that read.
     """
 
     sequential_keys: bool = False
     linearizable_keys: bool = False
+    final_reads: frozenset[tuple[str, int]] = frozenset()

@@ -232,7 +232,14 @@ class Words:
         old, new = self.value(version), self.value(later[-1])
         if self._has_read(step.dst, step.key, version):
             return f"{other} read {key} -> {old}, which {one} wrote, and overwrote it with {new}"
-        return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{_ASSUMED}"
+        reason = self._why_later(later[-1])
+        return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{reason}"
+
+    def _why_later(self, version: int) -> str:
+        """Explain why ``version`` comes after another, although its writer did not read that."""
+        if (reader := self._inferred.final_reader.get(version)) is None:
+            return _ASSUMED
+        return f", as the final read in op {self._columns.index[reader]} shows"
 
     def _read_from(self, step: Step, one: str, other: str) -> str:
         written = self.writes(step.src, step.key)
@@ -273,7 +280,7 @@ class Words:
                     return what, ""
                 if self._has_read(step.dst, step.key, version):
                     return what, f" after also reading {self.value(version)}"
-                return what, f" later{_ASSUMED}"
+                return what, f" later{self._why_later(later[-1])}"
         raise AssertionError(f"no read justifies the rw edge {step}")
 
     def _witness(self, key: int, version: int) -> str:

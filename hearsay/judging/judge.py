@@ -42,8 +42,9 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
 
     def check() -> Verdict:
         verdict = check_from_initial_state(checker, history, budget)
-        verdict = with_guarantee(with_ending(verdict, checker, history), checker)
-        return in_time(verdict, history)
+        verdict = with_ending(verdict, checker, history)
+        verdict = _with_final_order(verdict, checker, history, budget)
+        return in_time(with_guarantee(verdict, checker), history)
 
     try:
         return run_guarded(check)
@@ -135,6 +136,21 @@ def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict
         case _:
             pass
     return with_unread_keys(verdict, history)
+
+
+def _with_final_order(
+    verdict: Verdict, checker: Checker, history: History, budget: Budget
+) -> Verdict:
+    """Check valid transactions again, with the order of writes that the final reads show.
+
+    That order presumes that no write was lost.  It comes last, or a loss would be called a cycle.
+    """
+    if not isinstance(verdict, Valid) or not isinstance(checker, TransactionChecker):
+        return verdict
+    if (stricter := checker.with_final_order(history)) is None:
+        return verdict
+    ordered = stricter.check(history, budget)
+    return verdict if isinstance(ordered, Valid) else ordered
 
 
 def _order_of_writes(models: set[str], assumed: KeyAssumptions) -> WriteOrder:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 import numpy as np
@@ -69,6 +70,7 @@ class Inferred:
         lost: The lost updates.
         cyclic: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
+        final_reader: For each version that is taken to be final, the transaction that read it.
     """
 
     columns: TxnColumns
@@ -83,6 +85,7 @@ class Inferred:
     lost: LostUpdates
     cyclic: tuple[int, ...]
     graph: Graph
+    final_reader: Mapping[int, int] = field(default_factory=dict)
 
 
 class Edges:

@@ -3,7 +3,8 @@
 Each value is written once, so the value that a read returns identifies its write. Two things are
 known about the order of a key's versions. The initial state comes first. And if a transaction reads
 version A and then writes version B, A comes before B; every level from read committed up requires
-that. More is known if keys are assumed to be sequential or linearizable (``KeyAssumptions``).
+that. More is known if keys are assumed to be sequential or linearizable, or reads to be final
+(``KeyAssumptions``).
 """
 
 from __future__ import annotations
@@ -143,6 +144,7 @@ def _ordered(
     """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes."""
     columns, writes = inferred.columns, inferred.writes
     versions, keys = len(columns.values), len(columns.keys)
+    inferred = replace(inferred, final_reader=_final_readers(inferred, options))
     assumed = _assumed(inferred, options)
     slots = np.concatenate([replaced.slot, assumed.slot])
     later = np.concatenate([replaced.version, assumed.version])
@@ -243,13 +245,48 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
     return keys_of
 
 
+def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int]:
+    """Map the version that the last final read of each key saw to that read's transaction."""
+    if not options.final_reads:
+        return {}
+    columns, writes = inferred.columns, inferred.writes
+    is_final = np.isin(columns.index, [index for _, index in options.final_reads])
+    reads = np.flatnonzero(is_final[writes.txn_of] & (np.diff(columns.seen_offset) > 0))
+    seen = columns.seen[columns.seen_offset[reads]]
+    usable = _certainly_written(inferred, seen) & (writes.final[writes.writer[seen]] == 1)
+    last: dict[str, tuple[int, int]] = {}
+    for read, version in zip(reads[usable].tolist(), seen[usable].tolist(), strict=True):
+        key, txn = columns.keys[columns.key[read]], int(writes.txn_of[read])
+        if (key, columns.index[txn]) in options.final_reads:
+            last[key] = version, txn
+    return dict(last.values())
+
+
+def _by_final_reads(inferred: Inferred) -> Iterator[tuple[int, int]]:
+    """Yield (earlier, final) for each version that was acknowledged before its key's final read."""
+    columns, writes = inferred.columns, inferred.writes
+    finals = {int(columns.version_key[version]): version for version in inferred.final_reader}
+    for write in np.flatnonzero((columns.f == WRITE) & (writes.final == 1)).tolist():
+        txn, version = writes.txn_of[write], int(columns.argument[write])
+        final = finals.get(int(columns.key[write]), version)
+        if (
+            final != version
+            and not writes.repeated[version]
+            and columns.outcome[txn] == OK
+            and columns.completed[txn] < columns.invoked[inferred.final_reader[final]]
+        ):
+            yield version, final
+
+
 def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
-    """Return version pairs (earlier, later) implied by assuming sequential/linearizable keys."""
+    """Return version pairs (earlier, later) that follow from ``options``."""
     pairs: dict[tuple[int, int], None] = {}
     if options.sequential_keys or options.linearizable_keys:
         pairs.update(dict.fromkeys(_by_process(inferred)))
     if options.linearizable_keys:
         pairs.update(dict.fromkeys(_by_real_time(inferred)))
+    if inferred.final_reader:
+        pairs.update(dict.fromkeys(_by_final_reads(inferred)))
     whole = np.array(list(pairs), dtype=np.int32).reshape(-1, 2)
     return _Successions(whole[:, 0], whole[:, 1])
 

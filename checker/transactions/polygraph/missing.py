@@ -111,7 +111,11 @@ def no_order(
     few = part(rows)
     few_words = Words(few, lists=lists)
     reasons = Reasons(few, few_words, demand.by, demand.without, lists=lists)
-    lines = reasons.lines()
+    lines = reasons.lines() or tuple(
+        f"T{reader + 1} is a final read, so {few_words.value(version)} was written last to"
+        f" {few_words.key(int(few.columns.version_key[version]))}"
+        for version, reader in few.final_reader.items()
+    )
     headline = ""
     if demand.by == "past" and reasons.stale is not None:
         reader, key, seen, later = reasons.stale
