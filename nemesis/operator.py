@@ -20,7 +20,9 @@ from hearsay.system_under_test.user_code.guarded import ORDER_MAX_S, about
 from hearsay.system_under_test.user_code.threads import UserThread
 
 READMISSION_MAX_S: Final = 15.0
+TRANSFER_MAX_S: Final = 5.0
 _RETRY_INTERVAL_S: Final = 0.25
+_LEADER_INTERVAL_S: Final = 0.05
 
 _Steps: TypeAlias = Generator[object, None, object] | AsyncGenerator[object, None]
 
@@ -154,7 +156,21 @@ class Operator(Attachment):
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:
-        return await self._order("transfer_leadership", target, "leadership was handed over")
+        """Request a transfer.  Where leaders can be seen, it counts only if the leader changes."""
+        before = await self._nodes.leader()
+        did = await self._order("transfer_leadership", target, "leadership was handed over")
+        if did.effect is False or not self._nodes.shows_leader():
+            return did
+        if before == target:
+            return Evidence(f"{target} was the leader already", effect=False)
+        over = loop_deadline(TRANSFER_MAX_S)
+        while (leader := await self._nodes.leader()) in (None, before) and not over():
+            await pause(_LEADER_INTERVAL_S)
+        if leader == target:
+            return Evidence(did.words, effect=True)
+        has_changed = None not in (before, leader) and leader != before
+        message = f"a transfer was requested, but {leader or 'no node'} leads"
+        return Evidence(message, effect=has_changed)
 
     async def close(self) -> None:
         """Undo what is still active because the run has ended before it could heal."""

@@ -365,7 +365,8 @@ class Reconfigurable(System):
         """Make ``node`` the leader of ``nodes``.
 
         Override this to get ``--faults membership:transfer`` and ``membership:storm``.
-        Errors mean what they mean in a method with ``@fault``.
+        Errors mean what they mean in a method with ``@fault``.  If ``leader`` or ``status`` shows
+        who leads, the transfer counts only if that has changed 5 s after this method returns.
         """
         raise NotImplementedError
 

@@ -278,6 +278,10 @@ class Nodes:
             if member.process is not None and member.process.running
         }
 
+    def shows_leader(self) -> bool:
+        """Return whether ``leader`` would name the leader, if there is one."""
+        return overrides(self.guarded.system, "leader") or self._polling.knows_roles()
+
     async def leader(self) -> NodeId | None:
         if not overrides(self.guarded.system, "leader"):
             return self._polling.leader()

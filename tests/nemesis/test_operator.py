@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from hearsay import Client, Controlled, Node, Reconfigurable, System, fault
+from hearsay import Client, Controlled, Evidence, Node, Reconfigurable, Replicated, System, fault
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.live.system import LiveSystem
@@ -239,3 +239,34 @@ async def test_flapping_isolates_the_nodes_in_turn(tmp_path: Path) -> None:
         await asyncio.wait_for(moved.wait(), 20)
         await undo(did, system.parts)
         assert made.cuts == set()
+
+
+@pytest.mark.parametrize(
+    ("leaders", "effect", "words"),
+    [
+        (["n0", "n1"], True, "leadership was handed over"),
+        (["n0", "n0", None, "n1"], True, "leadership was handed over"),
+        (["n0", "n2"], True, "a transfer was requested, but n2 leads"),
+        (["n0", "n0"], False, "a transfer was requested, but n0 leads"),
+        (["n0", None], False, "a transfer was requested, but no node leads"),
+        (["n1"], False, "n1 was the leader already"),
+    ],
+)
+async def test_a_transfer_counts_only_if_the_leader_changes(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    leaders: list[str | None],
+    effect: bool,
+    words: str,
+) -> None:
+    class Leading(Elsewhere, Replicated):
+        def leader(self, nodes: Sequence[Node]) -> str | None:
+            return answers.pop(0) if answers else None
+
+        def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None: ...
+
+    answers: list[str | None] = []
+    monkeypatch.setattr(operator, "loop_deadline", lambda _: lambda: not answers)
+    async with running(Leading(), tmp_path) as system:
+        answers += leaders
+        assert await system.parts.members.transfer(NodeId("n1")) == Evidence(words, effect)
