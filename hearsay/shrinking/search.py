@@ -149,7 +149,9 @@ class LiveSearch:
         if not self.total.failures and self._original.all.begun >= HOPELESS:
             return None
         base = self._base()
-        move = None if is_late and self.total.failures else self._next_move(base)
+        # Nobody can say that a failure did not come again unless the original was tried.
+        must_measure = self.total.failures or not self._original.all.begun
+        move = None if is_late and must_measure else self._next_move(base)
         if move is None:
             result = self._result()
             is_measured = self.total.failures and result.fresh.begun >= MEASUREMENTS

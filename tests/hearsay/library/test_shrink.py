@@ -197,3 +197,18 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
     possible = [form for form in forms if shrink._is_possible(system, options, failed, form)]
     assert {kind_of(one.fault) for form in possible for one in form.steps} == kinds
     assert {form.nodes for form in possible} == sizes
+
+
+def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
+    store: RunStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    original = store.find("latest").read_schedule()
+
+    def make_run(runs: RunStore, options: RunOptions, *_: object, schedule: Schedule) -> JudgedRun:
+        if schedule.steps[:-1] != original.steps[:-1]:
+            schedule = Schedule(steps=schedule.steps[-1:])
+        return story(runs, options, schedule=schedule)
+
+    monkeypatch.setattr(shrink, "make_run", make_run)
+    found = shrunk(store, runs_max=2)
+    assert found.best == found.original
