@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
 from importlib.resources import files
+from pathlib import Path
 from typing import Any, Final, assert_never
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -156,7 +157,7 @@ def _render(report: ReportData) -> str:
             begin=begin,
             end=end,
             script=script,
-            script_hash=base64.b64encode(sha256(script.encode()).digest()).decode("ascii"),
+            script_hash=_script_hash(),
             licence=_static("LICENSE"),
             styles="\n".join(_static(name) for name in STYLES),
             remark=sample.remark,
@@ -165,6 +166,20 @@ def _render(report: ReportData) -> str:
             ),
         )
     )
+
+
+def runs_only_our_script(page: Path) -> bool:
+    """Return whether a stored page begins with our policy, which lets no other script run."""
+    if page.is_symlink() or not page.is_file():
+        return False
+    head = _environment().get_template("head.html").render(script_hash=_script_hash())
+    text = page.read_text(encoding="utf-8", errors="replace").lstrip("\n")
+    # The policy does not stop a redirection to another page.
+    return text.startswith(head) and "http-equiv" not in text.removeprefix(head).lower()
+
+
+def _script_hash() -> str:
+    return base64.b64encode(sha256(_static(SCRIPT).encode()).digest()).decode("ascii")
 
 
 def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:

@@ -95,16 +95,18 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
 
 def open_report(target: str, store: Path, *, model: str | None, workload: str | None) -> ExitCode:
     """Open the report of a run or a file, after writing it if need be; 0 whatever the verdict."""
+    from hearsay.report.page import runs_only_our_script  # noqa: PLC0415  Slow to import.
+
     typed = "--model" if model else "--workload" if workload else ""
     if (file := history_file(target, store)) is None:
         if typed:
             raise BadInput(f"{typed}: works only for history files, and {target} is not a file")
         page = RunStore(store).find(target).report
-        is_there = page.is_file()
+        is_there = runs_only_our_script(page)
     else:
         page = report_of(file)
         # An older report may show another history.  A pipe is new each time.
-        is_there = page.is_file() and not typed and not is_pipe(file)
+        is_there = runs_only_our_script(page) and not typed and not is_pipe(file)
         is_there = is_there and page.stat().st_mtime >= file.stat().st_mtime
     if not is_there:
         with waiting() as progress:

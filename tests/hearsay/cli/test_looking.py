@@ -241,9 +241,9 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 def test_report_of_a_run_is_opened_and_written_only_if_it_is_missing(
     store: Path, run: RunDirectory, opened: list[str]
 ) -> None:
-    run.report.write_text("the old one")
+    run.report.write_text(run.report.read_text() + "the old one")
     assert hearsay_here("report", "--store", store).returncode == 0
-    assert run.report.read_text() == "the old one"
+    assert run.report.read_text().endswith("the old one")
     run.report.unlink()
     assert f"report  {run.report}" in hearsay_here("report", "--store", store).stdout
     assert "<html" in run.report.read_text()
@@ -255,12 +255,14 @@ def test_report_of_a_file_is_written_again_when_the_file_has_changed(
 ) -> None:
     file, page = tmp_path / "h.txt", tmp_path / "h.txt.report.html"
     file.write_text("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]\n")
-    page.write_text("the old one")
+    hearsay_here("check", file, "--report")
+    page.write_text(page.read_text() + "the old one")
     assert hearsay_here("report", file).returncode == 0
-    assert page.read_text() == "the old one"
+    assert page.read_text().endswith("the old one")
     os.utime(page, (0, 0))
     assert hearsay_here("report", file).returncode == 0
     assert "<title>INVALID" in page.read_text()
+    assert not page.read_text().endswith("the old one")
     assert opened == [page.as_uri()] * 2
 
 
