@@ -11,6 +11,7 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from importlib.machinery import PathFinder
 from inspect import currentframe
 from os import PathLike, fspath
 from pathlib import Path
@@ -60,6 +61,28 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     if not isinstance(found, kind):
         raise BadOption(option, f"{name!r} in {place} is not a {kind.__name__}")
     return found
+
+
+def files_of_module(name: str) -> list[Path]:
+    """Return the files that importing a module would run, without running them; [] if none."""
+    top, *inner = name.split(".")
+    try:
+        spec = importlib.util.find_spec(top) or PathFinder.find_spec(top, [str(Path.cwd())])
+    except ValueError:  # A script or a notebook is ``__main__``, but cannot be imported.
+        return []
+    files = []
+    while spec is not None:
+        if spec.has_location and spec.origin:
+            files.append(Path(spec.origin).resolve())
+        if not inner:
+            return files
+        spec = PathFinder.find_spec(inner.pop(0), list(spec.submodule_search_locations or ()))
+    return []
+
+
+def is_own(file: Path) -> bool:
+    """Return whether a resolved path is a part of Hearsay; in a checkout, some parts are links."""
+    return any(file.is_relative_to(part.resolve()) for part in Path(__file__).parents[1].iterdir())
 
 
 @contextmanager
@@ -124,7 +147,9 @@ def _imported(place: str) -> ModuleType:
     a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
     """
     path = Path(place).resolve()
-    for folder in map(str, (path.parent, Path.cwd())):
+    # A downloaded run may name Hearsay's code while the current directory is that run's.
+    is_ours = is_own(path) if place.endswith(".py") else place.partition(".")[0] == "hearsay"
+    for folder in () if is_ours else map(str, (path.parent, Path.cwd())):
         if folder not in sys.path:
             sys.path.append(folder)
     if not place.endswith(".py"):

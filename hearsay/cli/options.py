@@ -12,6 +12,7 @@ import typer
 from hearsay.cli.completion import (
     OF_OPTIONS,
     complete_run,
+    complete_system,
     complete_workload,
     one_of,
 )
@@ -37,6 +38,14 @@ def _read_duration(param: typer.CallbackParam, value: str | None) -> float | Non
 
 
 StoreOption = Annotated[Path, typer.Option(help="Directory that holds all runs.", metavar="DIR")]
+SystemOption = Annotated[
+    str | None,
+    typer.Option(
+        help="System to use for a stored run. [default: the run's, in the current project]",
+        metavar="FILE.py",
+        autocompletion=complete_system,
+    ),
+]
 RunArgument = Annotated[
     str,
     typer.Argument(

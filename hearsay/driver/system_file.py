@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import importlib
 import importlib.util
+import re
 import shlex
 import sys
 from collections.abc import Collection, Mapping
@@ -32,7 +33,9 @@ from hearsay.nemesis.links.switch.hosts import why_no_hosts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.project import file_named
 from hearsay.runs.resolve import (
+    absolute,
     place_in,
     read_options,
     refuse_message_limit,
@@ -40,6 +43,7 @@ from hearsay.runs.resolve import (
     stock_name,
     workloads_of,
 )
+from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.definition import (
     NETWORKS,
@@ -179,6 +183,30 @@ def load_system(where: str) -> System:
     if where.isidentifier() and importlib.util.find_spec(where) is None:
         raise BadOption("--system", not_one_of(where, SYSTEMS))
     return load(where, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
+
+
+def code_from(system: str | None, run: RunDirectory) -> dict[str, str | None]:
+    """Return the options of ``run`` that ``--system`` replaces, as ``in_project`` takes them.
+
+    Raises:
+        BadInput: The system cannot be loaded, or the run was simulated.
+    """
+    if system is None:
+        return {}
+    record = run.read_record()
+    if record.is_simulated:
+        raise BadOption("--system", f"{run.path.name} is a simulated run of the built-in cluster")
+    import_path = absolute(SYSTEMS[system].module if system in SYSTEMS else system, "system")
+    named: dict[str, str | None] = {
+        "system": system if system in SYSTEMS else import_path,
+        "inspector": _inspector_of(load_system(system)),
+    }
+    workload = record.options.workload_place or ""
+    if listed := re.search(r"\.workloads\[[\w-]+]$", workload):
+        named["workload_place"] = import_path + listed[0]
+    elif workload and file_named(workload) == file_named(record.system_place):
+        named["workload_place"] = f"{import_path.rpartition(':')[0]}:{workload.rpartition(':')[2]}"
+    return named
 
 
 def _system_for(options: RunOptions) -> System:

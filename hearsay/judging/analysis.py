@@ -34,6 +34,7 @@ from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.metrics import judge_limits, metrics_of
 from hearsay.judging.shortfalls import shortfalls
 from hearsay.judging.traces import UNDECIDED, judge_invariants, traces_of_run
+from hearsay.runs.project import in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory
@@ -82,6 +83,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         BadInput: ``run.json`` is broken, or its workload is unknown or cannot be loaded.
         HistoryError: The journal or a trace is malformed.
     """
+    run = in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
     try:
         checkers = checkers_of(record.options) if with_workload else ()

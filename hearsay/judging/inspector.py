@@ -29,6 +29,7 @@ from hearsay.judging.diagnosis import (
 from hearsay.judging.messages import NO_MESSAGES, Messages, recorded
 from hearsay.judging.traces import traces_of_run
 from hearsay.runs.options import RunOptions
+from hearsay.runs.project import in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
@@ -116,15 +117,16 @@ def inspect_run(
     run: RunDirectory, record: RunRecord, events: Sequence[Event], history: History
 ) -> Inspector:
     """Return the inspector of a stored run; raise ``BadInput`` if a user's cannot be loaded."""
+    assert run.is_trusted, "a stored run must not choose the code that is loaded"
     return ask(inspector_class(record.options), run.path, record, events, history, kind=Inspector)
 
 
 def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
     """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
-    record = run.read_record()
     if not run.traces():
-        return traces_of_run(run, record, journal.events).events()
-    inspector = inspect_run(run, record, journal.events, history_of(journal))
+        return traces_of_run(run, run.read_record(), journal.events).events()
+    run = in_project(run, {"workload_place": None})
+    inspector = inspect_run(run, run.read_record(), journal.events, history_of(journal))
     return ask(inspector.traces, kind=Mapping, each=Sequence)
 
 

@@ -65,6 +65,7 @@ from hearsay.runs.limits import check_number, read_duration
 from hearsay.runs.target import history_file, is_pipe, name_of_file, rereadable
 
 if TYPE_CHECKING:
+    from hearsay.runs.store import RunDirectory
     from hearsay.workloads.base import Workload
 
 COMPLETE_TRACES: Final = "complete-traces"
@@ -82,6 +83,7 @@ def check(
     *,
     model: str | Model[Any] | type[Model[Any]] | None = None,
     workload: str | Workload | type[Workload] | None = None,
+    system: str | None = None,
     checkers: Iterable[CheckerFunction] = (),
     options: Mapping[str, object] | Sequence[str] = (),
     initial: object = UNSET,
@@ -141,6 +143,8 @@ def check(
             "FILE.py:NAME", or a `Model` or its class.  The default is the
             workload of a run, or else "cas-register".
         workload: The workload whose checkers judge instead; it is given like `model`.
+        system: For a stored run, the system whose workload and inspector judge it, as "FILE.py".
+            By default they are looked up in the current project.
         checkers: Functions that take the `History` and yield its anomalies (see `Anomaly`).  They
             judge in addition to a model or a workload, or else alone.
         options: The options of the workload, as for `--option`.
@@ -192,12 +196,14 @@ def check(
     limits = budget_of(seconds, progress)
     source = _source_of(history, Path(store))
     of_nodes: Mapping[str, Verdict] = {}
+    if system is not None and not isinstance(source, str):
+        raise BadOption("--system", "it works only for a stored run")
     if isinstance(source, str):
         from hearsay.library.judged_run import judge_run, own_workload_of, verdicts_on_nodes
         from hearsay.runs.store import RunStore
 
         runs = RunStore(Path(store))
-        run = runs.find(source)
+        run = _with_system(runs.find(source), system, asked)
         if asked == NOTHING_ASKED and not (format or time_unit or rename or draw):
             judged = judge_run(runs, run, limits, writes=report is not False)
             return _with_report(judged, report) if isinstance(report, str | PathLike) else judged
@@ -236,6 +242,17 @@ def check(
     if draw is not None:
         _draw_cycles(spec, judgement.history, replace(limits, explaining=None), Path(draw))
     return _reported(judgement, report, source if isinstance(source, Path) else Path("history"))
+
+
+def _with_system(run: RunDirectory, system: str | None, asked: CheckOptions) -> RunDirectory:
+    """Return ``run`` with the inspector and the workload of ``system``, if the user names one."""
+    if system is None:
+        return run
+    from hearsay.driver.system_file import code_from
+    from hearsay.runs.project import in_project
+
+    unused = {"workload_place": None} if asked.model or asked.workload else {}
+    return in_project(run, {**code_from(system, run), **unused})
 
 
 def _reported(

@@ -21,6 +21,7 @@ from hearsay.library.judgement import Judgement
 from hearsay.report.text import reason_lines
 from hearsay.report.writing import Stored, store_verdict
 from hearsay.runs.options import RunOptions
+from hearsay.runs.project import in_project
 from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import of_verdict
@@ -141,5 +142,5 @@ def verdicts_on_nodes(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict
 
 def own_workload_of(run: RunDirectory) -> Workload | None:
     """Return the workload of a run if it is a user's, which the journal alone cannot load."""
-    options = run.read_record().options
+    options = in_project(run).read_record().options
     return workload_of(options) if options.workload_place else None

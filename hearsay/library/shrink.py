@@ -35,6 +35,7 @@ from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_fits
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.project import repository
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.workers import Pool, WorkerEnded
 from hearsay.shrinking.candidate import Candidate, Symptom
@@ -171,9 +172,6 @@ def portable_test(run: RunDirectory, anomaly: str, tally: TrialCounts, top: Path
         BadInput: The run cannot be read, or its system can no longer be loaded.
     """
     _, options, candidate = _original(run)
-    # Nobody can tell which settings are paths, so they stay relative to the current directory.
-    if any(os.path.exists(text) for text in options.settings.values()):  # noqa: PTH110  It never raises.
-        top = Path.cwd()
     return pytest_file(options_of(options, candidate), candidate, anomaly, tally, top, stays=False)
 
 
@@ -276,7 +274,7 @@ class _Result:
             fresh = search.tally(best, fresh=True)
             tally = search.tally(best, fresh=bool(fresh.judged))
             options = trials.failed[best].read_record().options
-            test = pytest_file(options, best, state.anomaly, tally, Path.cwd())
+            test = pytest_file(options, best, state.anomaly, tally, repository() or Path.cwd())
             if best != state.best:
                 state = replace(state, best=best, run=self._keep(trials.failed[best], best, test))
             with writing(self._stored[-1].path):

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cached_property, partial
-from itertools import zip_longest
+from itertools import takewhile, zip_longest
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -21,10 +21,12 @@ from msgspec import Struct, structs
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.files import digest_of, read_json, replace_file, writing
 from hearsay.base.loading import load, names_code
-from hearsay.base.names import Nanos
+from hearsay.base.names import MS, Nanos
 from hearsay.base.seeds import derive
 from hearsay.base.wall_clock import RunClock
 from hearsay.driver.system_file import prepare
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.run import Incomplete, Reporter, pass_on, run_isolated, run_live
@@ -37,6 +39,7 @@ from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
+from hearsay.runs.project import move_of
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.hosts.host import on
 from hearsay.system_under_test.node import Node
@@ -101,13 +104,19 @@ class _Asked(Struct, frozen=True, kw_only=True):
 
 
 def read_machine(run: RunDirectory) -> MachineRecord:
-    """Read ``machine.json``; raise ``BadInput`` if it is missing or malformed."""
+    """Read ``machine.json``, with the paths of this checkout; raise ``BadInput`` if it is bad."""
     if not run.machine.exists():
         raise BadInput(
             f"{run.path} broke off, so it cannot be replayed; make it again with:"
             f" {run.read_record().command}"
         )
-    return read_json(run.machine, MachineRecord)
+    record, move = read_json(run.machine, MachineRecord), move_of(run, repeats=True)
+    if move.old == move.new:
+        return record
+    # The original's search paths would lead to the programs and modules of the other checkout.
+    around = structs.replace(Inheritance.here(), folder=move.apply(record.inheritance.folder))
+    files = {move.apply(path): digest for path, digest in record.files.items()}
+    return structs.replace(record, inheritance=around, files=files)
 
 
 def run_deterministic(
@@ -234,24 +243,36 @@ def _require_same(here: dict[str, str], inside: dict[str, str]) -> None:
 
 
 def first_difference(
-    original: RunDirectory, replay: RunDirectory, *, is_partial: bool = False
+    original: RunDirectory, replay: RunDirectory, until_ns: int | None = None
 ) -> tuple[Path, int, str, str] | None:
     """Return the first file and line in which two runs differ, and that line of each.
 
-    The journal is compared first, then the nodes' logs.  If the replay ``is_partial``, only its
-    journal counts, and may end earlier.
+    The journal is compared first, then the nodes' logs.  If the replay has stopped at ``until_ns``,
+    only the journal up to that time counts.
     """
-    for file in (original.journal, *(() if is_partial else original.logs().values())):
+    for file in (original.journal, *(original.logs().values() if until_ns is None else ())):
         name = file.relative_to(original.path)
         ours, theirs = (
             it.read_text(encoding="utf-8", errors="replace").splitlines() if it.exists() else []
             for it in (file, replay.path / name)
         )
-        ours = ours[: len(theirs)] if is_partial else ours
+        if until_ns is not None:
+            ours = ours[: max(len(theirs), _lines_until(original, until_ns))]
         for number, pair in enumerate(zip_longest(ours, theirs, fillvalue="(its end)"), 1):
             if pair[0] != pair[1]:
                 return name, number, *pair
     return None
+
+
+def _lines_until(run: RunDirectory, until_ns: int) -> int:
+    """Return the number of lines that the journal of ``run`` certainly had at that time."""
+    settings = read_machine(run).settings
+    # A few system calls lie between an event and the writing of its line, and each may stall.
+    stall_ns = settings.stall_us * 1_000 if settings.stall_every else 0
+    written_ns = until_ns - 10 * (MS + settings.call_ns + stall_ns)
+    times = (0 if isinstance(it, Opened) else it.time for it in read_journal(run.journal).events)
+    due = list(takewhile(lambda time: time <= written_ns, times))
+    return len(due) if any(due) else 0  # The lines of time 0 are written later than that.
 
 
 def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:

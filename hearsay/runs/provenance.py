@@ -12,6 +12,7 @@ import msgspec
 from hearsay.base.loading import names_code
 from hearsay.base.wall_clock import utc_now
 from hearsay.runs.options import RunOptions
+from hearsay.runs.project import repository
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.resolve import absolute
 
@@ -43,6 +44,8 @@ def record_of(
         script=script,
         campaign=campaign,
         system_place=absolute(options.system, "system") if names_code(options.system) else "",
+        folder=str(Path.cwd()),
+        repository=str(repository() or ""),
     )
 
 

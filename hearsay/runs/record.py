@@ -39,6 +39,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.
         system_place: The system's name with an absolute path, if it is in a file; else empty.
+        folder: The current directory of the run; empty if it is unknown.
+        repository: The top of the git repository around that, or empty.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -53,6 +55,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     script: Script | None = None
     campaign: str = ""
     system_place: str = ""
+    folder: str = ""
+    repository: str = ""
 
     @property
     def is_simulated(self) -> bool:

@@ -17,7 +17,7 @@ import shlex
 import shutil
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from hashlib import file_digest
 from pathlib import Path
 from threading import get_ident
@@ -35,6 +35,7 @@ from hearsay.histories.quantities import by_number
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
 from hearsay.runs.record import SCHEMA_VERSION, RunRecord
 from hearsay.runs.verdict_file import read_verdicts
 
@@ -49,9 +50,17 @@ FREE_MIN: Final = 32 << 20
 
 @dataclass(frozen=True, slots=True)
 class RunDirectory:
-    """The files of one run."""
+    """The files of one run.
+
+    Attributes:
+        is_trusted: True if the code that its record names may be loaded: this command has made the
+            run, or ``project.in_project`` has examined it.
+        local_options: The options that replace those of its record in this checkout, if any.
+    """
 
     path: Path
+    is_trusted: bool = field(default=False, compare=False)
+    local_options: RunOptions | None = field(default=None, compare=False)
 
     def command(self, verb: str, *options: str) -> str:
         """Return the command ``hearsay VERB`` for this run, to be pasted in any directory."""
@@ -163,7 +172,10 @@ class RunDirectory:
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-        return read_json(self.record, RunRecord, SCHEMA_VERSION)
+        record = read_json(self.record, RunRecord, SCHEMA_VERSION)
+        if self.local_options is None:
+            return record
+        return msgspec.structs.replace(record, options=self.local_options, system_place="")
 
     def write_record(self, record: RunRecord) -> None:
         """Write ``run.json``; raise ``OSError`` if that fails."""
@@ -219,7 +231,7 @@ class RunStore:
         try:
             self.make_folder(parent)
             _require_room(parent)
-            run = RunDirectory(make_unique(parent, stem).resolve())
+            run = RunDirectory(make_unique(parent, stem).resolve(), is_trusted=True)
             run.nodes.mkdir()
             run.write_record(record)
         except OSError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
@@ -12,12 +13,14 @@ from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
+from hearsay.base.loading import names_code
 from hearsay.driver.system_file import command_for, own_defaults
 from hearsay.histories.quantities import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.project import file_named
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
 
@@ -76,12 +79,17 @@ def pytest_file(
     It names the user's files relative to ``folder``, so it works in another checkout, too.  If it
     ``stays`` on this machine, perhaps outside the project, it also knows where ``folder`` is.
     """
+    # Nobody can tell which settings are paths, so they and modules need the current directory.
+    relative = (text for text in options.settings.values() if not text.startswith("/"))
+    modules = (file_named(it) for it in (options.system,) if names_code(it) and ".py" not in it)
+    if any(map(os.path.exists, (*relative, *modules))):
+        folder = Path.cwd()
     rate = max(tally.failures, 0.5) / (tally.judged + 2)
     runs = min(RUNS_MAX, math.ceil(math.log(_MISSED) / math.log(1 - rate)))
     given = dict(_keywords(options, folder))
-    keywords = "".join(f"    {name}={_literal(value)},\n" for name, value in given.items())
-    places = (given["system"], given["workload"], *options.settings.values())
-    files = (place.partition(":")[0] for place in places)
+    keywords = "".join(f"    {name}={_source(value, folder)},\n" for name, value in given.items())
+    code = (file_named(it) for it in (given["system"], given["workload"]) if names_code(it))
+    files = (*code, *(text.removeprefix(f"{folder}/") for text in options.settings.values()))
     anchor = next((file for file in files if _is_within(folder, file)), ".")
     schedule = (
         toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
@@ -104,18 +112,19 @@ from pathlib import Path
 
 import hearsay
 
+
+def project():
+    """Return the folder to which the paths in OPTIONS are relative."""
+    folders = (*Path(__file__).resolve().parents, Path.cwd(){here})
+    return next((one for one in folders if (one / {_literal(anchor)}).exists()), Path.cwd())
+
+
 SIGNATURE = {_literal(anomaly)}
 RUNS = {runs}  # It showed in {tally.failures} of {format_count(tally.judged, "run")}.
 OPTIONS = dict(
 {keywords})
 SCHEDULE = """\\
 {schedule}"""
-
-
-def project():
-    """Return the folder to which the paths in OPTIONS are relative."""
-    folders = (*Path(__file__).resolve().parents, Path.cwd(){here})
-    return next((one for one in folders if (one / {_literal(anchor)}).exists()), Path.cwd())
 
 
 def test_no_{name}_anomaly(tmp_path, monkeypatch):
@@ -152,6 +161,16 @@ def _is_within(folder: Path, file: str) -> bool:
     with suppress(OSError):  # A setting may be too long for the name of a file.
         return not Path(file).is_absolute() and (folder / file).is_file()
     return False
+
+
+def _source(value: object, folder: Path) -> str:
+    """Return an expression for ``value``, in which absolute paths follow the project."""
+    if isinstance(value, dict):
+        items = (f"{_literal(name)}: {_source(each, folder)}" for name, each in value.items())
+        return f"{{{', '.join(items)}}}"
+    if isinstance(value, str) and value.startswith(f"{folder}/"):
+        return f"str(project() / {_literal(value.removeprefix(f'{folder}/'))})"
+    return _literal(value)
 
 
 def _literal(value: object) -> str:

@@ -30,7 +30,7 @@ from hearsay.report.text import (
 )
 from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, history_file, is_pipe, name_of_file
 
-_FOR_OWN_VERDICT: Final = frozenset({"--budget", "--json", "--store", "--report"})
+_FOR_OWN_VERDICT: Final = frozenset({"--budget", "--json", "--store", "--report", "--system"})
 """With only these options a run gets its own verdict again; any other leaves that one as it is."""
 
 
@@ -68,7 +68,7 @@ def check_target(
         RunStore(store).find(target)  # An error needs no heading.
         print_text(label.rstrip())
     if not explains:
-        return check_run(target, store, options["budget"], as_json=as_json)
+        return check_run(target, store, options["budget"], options["system"], as_json=as_json)
     from hearsay.cli.inspecting.explain import explain_run
 
     return explain_run(target, store, as_json=as_json)
@@ -98,13 +98,17 @@ def check_file(
     return judgement.exit_code
 
 
-def check_run(name: str, store: Path, seconds: float, *, as_json: bool) -> ExitCode:
+def check_run(
+    name: str, store: Path, seconds: float, system: str | None, *, as_json: bool
+) -> ExitCode:
     """Judge a run again and store the new verdict; with ``as_json``, only print it."""
     from hearsay.cli.conclusion import conclude
     from hearsay.library.judged_run import JudgedRun
 
     with waiting() as progress:
-        run = check(name, store=store, budget=seconds, report=not as_json, progress=progress)
+        run = check(
+            name, system=system, store=store, budget=seconds, report=not as_json, progress=progress
+        )
     assert isinstance(run, JudgedRun)
     if as_json:
         print_json(run.to_json())

@@ -48,6 +48,7 @@ from hearsay.cli.options import (
     SequentialKeysOption,
     StalenessOption,
     StoreOption,
+    SystemOption,
     TargetArgument,
     TimeUnitOption,
     UnderOption,
@@ -101,6 +102,7 @@ def check(
     report: ReportOption = False,
     budget: BudgetOption = 300.0,
     json: JsonOption = False,
+    system: SystemOption = None,
     store: StoreOption = STORE,
 ) -> None:
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
@@ -112,6 +114,7 @@ def check(
     options = {
         "model": model,
         "workload": workload,
+        "system": system,
         "options": option,
         "initial": UNSET if initial is None else Raw(initial.encode(errors="replace")),
         "staleness_max": staleness_max,

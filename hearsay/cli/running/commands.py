@@ -17,6 +17,7 @@ from hearsay.cli.options import (
     STORE,
     RunArgument,
     StoreOption,
+    SystemOption,
     duration_option,
     takes_run_options,
 )
@@ -99,6 +100,7 @@ def shrink(
             help="Number of live runs at a time; 0: two for each core, at most 8.", metavar="N"
         ),
     ] = 0,
+    system: SystemOption = None,
     store: StoreOption = STORE,
 ) -> None:
     """Find a smaller run that still fails, and write a test for it.
@@ -110,7 +112,7 @@ def shrink(
     from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
 
     chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
-    raise typer.Exit(shrink_run(chosen, store))
+    raise typer.Exit(shrink_run(chosen, store, system))
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)

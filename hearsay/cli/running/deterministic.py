@@ -78,7 +78,7 @@ def look_inside(first: RunDirectory, store: Path, until: str, command: str) -> E
         target.path.mkdir()
     with console.status(f"replaying up to {seconds(at)}"):
         ran, read = replay_until(first, at, command, target)
-    is_same = _is_same(first, target, read, console, is_partial=True)
+    is_same = _is_same(first, target, read, console, until_ns=at)
     identical = "; until then the replay is identical to the original" * is_same
     console.print(f"Stopped at {seconds(at)}{identical}.", style="bold")
     console.print(f"files   {target.nodes}")
@@ -121,10 +121,10 @@ def _is_same(
     read: dict[str, str],
     console: Console,
     *,
-    is_partial: bool = False,
+    until_ns: int | None = None,
 ) -> bool:
     """Return whether two runs agree; if they do not, say where and why."""
-    if (difference := first_difference(first, again, is_partial=is_partial)) is None:
+    if (difference := first_difference(first, again, until_ns)) is None:
         return True
     file, line, ours, theirs = difference
     said = f"The replay differs from {first.path.name}, first in line {line:,} of {file}:"

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
-from msgspec.structs import replace
 from rich.console import Console
 from rich.live import Live
 from rich.progress_bar import ProgressBar
@@ -246,8 +245,7 @@ def replay_live(
     first: RunDirectory, store: Path, machine: MachineRecord | None = None
 ) -> JudgedRun:
     """Make a new run with the calls and faults of ``first``, and with its ``machine`` if any."""
-    record = first.read_record()
-    options = replace(record.options, system=record.system_place or record.options.system)
+    options = first.read_record().options
     schedule = machine.plan if machine else fitting_schedule(first, options)
     watcher = TerminalWatcher(Terminal())
     return make_run(RunStore(store), options, watcher, schedule=schedule, original=machine)

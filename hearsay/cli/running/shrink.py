@@ -13,8 +13,10 @@ from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.failures import interrupted_once
 from hearsay.cli.terminal import Terminal
+from hearsay.driver.system_file import code_from
 from hearsay.histories.quantities import format_count
 from hearsay.library.shrink import SECONDS, ShrinkResult, shrink_live
+from hearsay.runs.project import in_project
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.shrinking.candidate import Candidate
@@ -32,10 +34,11 @@ class ShrinkOptions:
     jobs: int
 
 
-def shrink_run(chosen: ShrinkOptions, store: Path) -> ExitCode:
+def shrink_run(chosen: ShrinkOptions, store: Path, system: str | None) -> ExitCode:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
     console, runs, began = Terminal(), RunStore(store), monotonic_seconds()
     first = runs.find(chosen.run)
+    first = in_project(first, code_from(system, first), repeats=True)
     options = first.read_record().options
     entry = SYSTEMS.get(options.system)
     with interrupted_once():

@@ -19,6 +19,7 @@ from hearsay.cli.options import (
     JobsOption,
     RunArgument,
     StoreOption,
+    SystemOption,
     takes_run_options,
 )
 from hearsay.lab.cli.cluster import commands as clusters
@@ -133,6 +134,7 @@ def replay(
             rich_help_panel=ONLY_BUILT_IN,
         ),
     ] = 0,
+    system: SystemOption = None,
     store: StoreOption = STORE,
 ) -> None:
     """Run a stored run again.
@@ -148,9 +150,12 @@ def replay(
     """
     from hearsay.cli.running.deterministic import look_inside, replay_exactly
     from hearsay.cli.running.run import replay_live
+    from hearsay.driver.system_file import code_from
+    from hearsay.runs.project import in_project
     from hearsay.runs.store import RunStore
 
     arguments, first = tuple(sys.argv[1:]), RunStore(store).find(run)
+    first = in_project(first, code_from(system, first), repeats=True)
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
     if is_exact and then is not None:

@@ -77,7 +77,7 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
 )
 def test_inspector_is_heard_without_its_system(tmp_path: Path, method: str, said: str) -> None:
     run = stored(tmp_path, method)
-    assert hearsay_here("check", run.path).returncode == 1
+    assert hearsay_here("check", run.path, cwd=tmp_path).returncode == 1
     assert said in run.verdict.read_text()
     assert said in run.report.read_text()
 
@@ -93,7 +93,7 @@ def test_inspector_is_heard_without_its_system(tmp_path: Path, method: str, said
     ],
 )
 def test_mistake_is_bad_input_with_its_line(tmp_path: Path, method: str) -> None:
-    done = hearsay_here("check", stored(tmp_path, method).path)
+    done = hearsay_here("check", stored(tmp_path, method).path, cwd=tmp_path)
     assert done.returncode == 2, done
     assert "logs.py:4" in done.stderr
 

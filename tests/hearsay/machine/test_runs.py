@@ -125,6 +125,22 @@ def test_a_replay_is_identical_whatever_else_has_changed_but_another_seed_is_not
     assert latest(project).journal.read_bytes() != first.journal.read_bytes()
 
 
+def test_a_replay_in_another_checkout_uses_its_files(
+    project: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    first = made(project, "run", *FAILING, code=1).path.relative_to(project)
+    home = shutil.copytree(project, tmp_path_factory.mktemp("other") / "home", symlinks=True)
+    assert "The replay is identical" in say(home, "replay", first, code=1)
+    edit(home / "server.py", 'file.open("a")', 'file.open("a", buffering=1)')
+    assert f"changed   {home / 'server.py'}" in say(home, "replay", first, code=0)
+
+
+def test_a_replay_that_has_done_nothing_until_then_differs(project: Path) -> None:
+    made(project, "run", *FAILING, code=1)
+    at_start(project, "import time; time.sleep(9)")
+    assert "replay    (its end)" in say(project, "replay", "--until", "5s", code=3)
+
+
 def test_a_replay_that_differs_names_the_line_and_the_file(project: Path) -> None:
     made(project, "run", *FAILING, code=1)
     edit(project / "server.py", 'file.open("a")', 'file.open("a", buffering=1)')

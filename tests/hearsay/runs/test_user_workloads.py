@@ -172,7 +172,7 @@ def test_run_is_judged_again_by_the_file_that_it_names(
     assert (code, "never makes Hearsay run code" in said) == (2, True)
     file.unlink()
     code, said = command("check", latest)
-    assert (code, "which should define the workload, does not exist" in said) == (2, True)
+    assert (code, "tickets.py was not found" in said) == (2, True)
     assert "draw" in command("log", latest, "--only", "operations")[1]
     assert "large-ticket" in command("explain", latest)[1]
 

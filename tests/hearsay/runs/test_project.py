@@ -1,0 +1,190 @@
+"""A stored run uses the code of the current checkout, and never code that it brings or chooses."""
+
+from __future__ import annotations
+
+import json
+import runpy
+import shutil
+import sys
+import webbrowser
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from hearsay.library.shrink import portable_test
+from hearsay.runs.project import in_project
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.search import TrialCounts
+from tests.commands import hearsay, hearsay_here
+
+pytestmark = pytest.mark.live
+
+SYSTEM = """
+import sys
+from pathlib import Path
+from hearsay import Anomaly, Inspector, Ok, Read, System, Workload
+
+CHECKOUT = Path(__file__).parents[1].name
+SERVER = "import signal, socket; it = socket.create_server(('127.0.0.1', {})); signal.pause()"
+
+def blame(history):
+    yield Anomaly("blamed", f"checked in {CHECKOUT}", ops=history.ops[:1])
+
+class Reads(Workload):
+    checkers = (blame,)
+    def calls(self, rng): return [Read("x")] * 3
+
+class Logs(Inspector):
+    def warnings(self): return [f"inspected in {CHECKOUT}"]
+
+class Client:
+    def call(self, call): return Ok(f"served in {CHECKOUT}")
+    def close(self): pass
+
+class Store(System):
+    program: str = ""
+    workloads = (Reads(),)
+    inspector = "moving.py:Logs"
+    def command(self, node): return [sys.executable, "-c", SERVER.format(node.port())]
+    def connect(self, node): return Client()
+
+system = Store()
+"""
+PLANTED = "open({!r}, 'w').close()\nfrom hearsay import Inspector"
+
+
+@pytest.fixture(scope="module")
+def ci(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return a checkout with one failed run."""
+    top = tmp_path_factory.mktemp("checkouts") / "ci"
+    for name in (".git", "harness"):
+        (top / name).mkdir(parents=True)
+    (top / "harness/moving.py").write_text(SYSTEM)
+    options = ("--nodes", "1", "--faults", "none", "--time", "1", "--set", f"program={top}/server")
+    done = hearsay("run", "--system", "harness/moving.py", *options, cwd=top)
+    assert done.returncode == 1, done
+    return top
+
+
+@pytest.fixture
+def home(ci: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Go to a copy of that checkout; the original is still there."""
+    monkeypatch.chdir(shutil.copytree(ci, tmp_path / "home", symlinks=True))
+    monkeypatch.setattr(sys, "path", sys.path.copy())
+    monkeypatch.setattr(webbrowser, "open", lambda _: True)
+    yield Path.cwd()
+    sys.modules.pop("moving", None)
+
+
+def latest(top: Path) -> RunDirectory:
+    return RunStore(top / "runs").find("latest")
+
+
+def forge(run: RunDirectory, field: str, value: str) -> None:
+    record = json.loads(run.record.read_text())
+    (record if field in record else record["config"])[field] = value
+    run.record.write_text(json.dumps(record))
+
+
+@pytest.mark.parametrize("checkout", ["home", "named"])
+@pytest.mark.parametrize(
+    "command", ["check", "replay", pytest.param("shrink --runs 2 --jobs 1", marks=pytest.mark.deep)]
+)
+def test_commands_use_this_checkout_or_the_named(home: Path, command: str, checkout: str) -> None:
+    named = shutil.copytree(home / "harness", home.parent / "named/harness") / "moving.py"
+    system = ("--system", named) if checkout == "named" else ()
+    done = hearsay_here(*command.split(), *system, cwd=home)
+    assert done.returncode == 1, done
+    run = latest(home)
+    assert f"checked in {checkout}" in run.verdict.read_text()
+    assert f"inspected in {checkout}" in run.verdict.read_text()
+    assert f"served in {'ci' if command == 'check' else checkout}" in run.journal.read_text()
+
+
+@pytest.mark.parametrize("has_git", [True, False])
+@pytest.mark.parametrize("folder", [".", "harness"])
+def test_paths_follow_the_checkout(
+    home: Path, monkeypatch: pytest.MonkeyPatch, folder: str, has_git: bool
+) -> None:
+    if not has_git:
+        (home / ".git").rmdir()
+    monkeypatch.chdir(folder)
+    options = in_project(latest(home), repeats=True).read_record().options
+    assert options.system == f"{home}/harness/moving.py:system"
+    assert options.settings == {"program": f"{home}/server"}
+
+
+def test_a_missing_file_is_not_taken_from_the_other_checkout(home: Path) -> None:
+    (home / "harness/moving.py").unlink()
+    done = hearsay_here("replay", cwd=home)
+    assert done.returncode == 2
+    assert f"run.json: system: {home}/harness/moving.py was not found" in done.stderr
+
+
+def test_a_generated_test_names_the_files_of_its_checkout(ci: Path, home: Path) -> None:
+    test = home / "runs/test_it.py"
+    test.write_text(portable_test(latest(ci), "a: b", TrialCounts(failures=1), ci))
+    options = runpy.run_path(str(test))["OPTIONS"]
+    assert options["system"] == "harness/moving.py:system"
+    assert options["set"] == {"program": f"{home}/server"}
+
+
+@pytest.mark.parametrize("field", ["inspector", "workload_place"])
+@pytest.mark.parametrize(
+    ("file", "source"),
+    [
+        ("runs/latest/planted.py", "runs/latest/planted.py"),
+        ("runs/planted.py", "{ci}/harness/../runs/planted.py"),
+        ("runs/planted.py", "runs.planted"),
+        ("runs/__init__.py", "runs.missing"),
+        ("runs/planted.py", "link.py"),
+        ("../planted.py", "{home}/../planted.py"),
+        ("../planted.py", "../planted.py:system.workloads[reads]"),
+        ("venv/site-packages/planted.py", "venv/site-packages/planted.py"),
+        ("venv/site-packages/planted.py", "planted"),
+        ("unused.py", "os"),
+    ],
+)
+def test_looking_runs_no_foreign_code(
+    ci: Path, home: Path, field: str, file: str, source: str
+) -> None:
+    (home / "venv/site-packages").mkdir(parents=True)
+    sys.path.append(str(home / "venv/site-packages"))
+    (home / file).write_text(PLANTED.format(str(home / "ran")))
+    (home / "link.py").symlink_to(file)
+    forge(run := latest(home), field, f"{source.format(ci=ci, home=home)}:Inspector")
+    run.report.unlink()
+    (run.nodes / "n0/trace.jsonl").touch()  # Only then does ``log`` need the inspector.
+    for command in ("check", "report", "explain --initial 0"):
+        done = hearsay_here(*command.split(), cwd=home)
+        assert (done.returncode, f"run.json: {field}: " in done.stderr) == (2, True), done
+    for command in ("log", "explain", "runs", "check --model register"):
+        hearsay_here(*command.split(), cwd=home)
+    assert not (home / "ran").exists()
+
+
+@pytest.mark.parametrize("folder", ["runs", "runs/latest"])
+@pytest.mark.parametrize(("command", "field"), [("check", "inspector"), ("replay", "system_place")])
+def test_a_store_is_no_project(home: Path, folder: str, command: str, field: str) -> None:
+    (home / folder / ".git").mkdir()
+    (home / folder / "planted.py").write_text(PLANTED.format(str(home / "ran")))
+    forge(run := latest(home), "workload_place", "")
+    forge(run, field, "planted.py:Inspector")
+    assert "is in a store of runs" in hearsay_here(command, run.path, cwd=home / folder).stderr
+    assert not (home / "ran").exists()
+
+
+@pytest.mark.parametrize(
+    ("page", "stays"),
+    [
+        ("{}<!-- brought -->", True),
+        ("<script>brought()</script>{}", False),
+        ('{}<meta HTTP-EQUIV="refresh" content="0; url=brought.html">', False),
+    ],
+)
+def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stays: bool) -> None:
+    report = latest(home).report
+    report.write_text(text := page.format(report.read_text()))
+    assert hearsay_here("report", cwd=home).returncode == 0
+    assert (report.read_text() == text) == stays
