@@ -66,6 +66,7 @@ nav:
       - cluster.md
   - Reference:
       - commands.md
+      - verdicts.md
       - reference.md
       - glossary.md
       - linearizability.md

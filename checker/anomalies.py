@@ -51,6 +51,7 @@ _LIFE: Final = {
     "unexpected death": "a node must run until a fault or an operator ends it",
     "log alarm": "a node must not log a line that matches Logs.alarms",
     "never settles": "once every fault is healed, one node must lead and all nodes must agree",
+    "never recovers": "once every fault is healed, the system must serve as it did before",
     "forgets": "a node that restarts must still have what it had written",
     "no leader": "a majority of nodes that can reach each other must elect a leader",
     "needless election": "a leader must not be replaced unless a fault disturbs it",

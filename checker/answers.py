@@ -9,8 +9,9 @@ from typing import Final, final
 
 from hearsay.base.names import SECOND
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
+from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Txn, function_of
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.history import History
@@ -66,16 +67,18 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
             and isinstance(op.call, Read | Txn | Dequeue)
         )
     )
+    cause = Cause.NOTHING_TO_CHECK
     if last.ops and not any(isinstance(op.outcome, Ok) for op in last.ops):
+        cause = Cause.NOT_SERVING
         problems.append(
             f"none of the {len(last.ops):,} final reads was answered, though every fault was"
             f" healed; most frequent reason: {reasons_of(last)[0].text}"
         )
     undecided = None
     if problems:
-        undecided = Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))
+        undecided = Inconclusive(cause, "; ".join(sorted(problems)))
     elif why := _mostly_unknown(history, events):
-        undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, why)
+        undecided = Inconclusive(Cause.FEW_ANSWERS, why)
     what = "kind of call" if len(answered) == 1 else "kinds of calls"
     return conclude(malformed, Observations(used=len(answered), what=what), undecided=undecided)
 
@@ -158,5 +161,5 @@ class FinalAnswersChecker:
         return conclude(
             found,
             Observations(used=sum(map(bool, finals.values())), what="nodes read at the end"),
-            undecided=Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail) if unasked else None,
+            undecided=Inconclusive(Cause.NOT_SERVING, detail) if unasked else None,
         )

@@ -184,21 +184,24 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
     """Yield the periods of the run with this journal, in order."""
     held: dict[int, FaultBegan] = {}
     dead: set[str] = set()
-    since, scarred = 0, False
+    starting: tuple[str, ...] = ()
+    since, scarred, was_set_back = 0, False, False
 
     def span(until: float) -> Period:
         kinds = {fault.kind for fault in held.values()}
         handing = {kind for kind in kinds if effects_of(kind) & Effect.HANDS_OVER}
         taken = (fault.nodes for fault in held.values() if _leaves_the_rest(fault.kind))
-        away = frozenset(dead).union(*taken)
+        away = frozenset(dead).union(starting, *taken)
         shunned = [fault.nodes for fault in held.values() if fault.kind == SHUN]
         heard = nodes.difference(away, *shunned)
         # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
-        calm = not scarred and led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
+        calm = led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
+        calm &= not (scarred or was_set_back)
         rest = connected(held.values(), nodes - away)
         is_clear = not scarred and all(
-            is_clear_cut(it) or _leaves_the_rest(it.kind) for it in held.values()
+            is_clear_cut(it) or _leaves_the_rest(it.kind) or _is_clock_jump(it.kind)
+            for it in held.values()
         )
         majority = rest if is_clear and 2 * len(rest) > len(nodes) else frozenset()
         return Period(since, until, away, calm, bool(handing), majority)
@@ -212,8 +215,9 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
                 if doing < time:
                     yield Period(doing, time, frozenset(), calm=False, transfers=False)
                 held[number], since = event, time
-                # A clock that is set back delays the node's timers, even after the fault.
-                scarred |= bool(effects_of(kind) & (LEAVES_SCARS | Effect.TURNS_CLOCK_BACK))
+                scarred |= bool(effects_of(kind) & LEAVES_SCARS)
+                # That delays the timers of a simulated node, which has only one clock.
+                was_set_back |= _is_clock_jump(kind)
             case FaultEnded(time=time, fault=number):
                 yield span(time)
                 held.pop(number, None)
@@ -222,6 +226,9 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
                 yield span(began := max(since, time - stalled))
                 yield Period(began, time, frozenset(), calm=False, transfers=False)
                 since = time
+            case Note(time=time, topic="starting"):
+                yield span(time)
+                starting, since = event.nodes, time
             case NodeDied(time=time, node=node):
                 yield span(time)
                 dead.add(node)
@@ -229,6 +236,10 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
             case _:
                 pass
     yield span(inf)
+
+
+def _is_clock_jump(kind: str) -> bool:
+    return Effect.TURNS_CLOCK_BACK in effects_of(kind)
 
 
 def _leaves_the_rest(kind: str) -> bool:

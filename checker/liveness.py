@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, assert_never
 
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Observations, Verdict, conclude
+from hearsay.checker.answers import STRIKING_NS
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
+from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import (
+    Completed,
     Event,
     FaultBegan,
     FaultEnded,
     LogAlarm,
     NodeDied,
+    Note,
     Settled,
+    Stuck,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import may_forget
-from hearsay.histories.cluster.log_lines import fatal_line, without_numbers
+from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, without_numbers
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
+from hearsay.histories.quantities import by_number, join_names, seconds
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
@@ -25,87 +32,169 @@ ELECTIONS_SHOWN: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
 
 
-def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
+def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
     """Judge whether the nodes survived the run and recovered from its faults.
 
-    Invalid if a node died that nobody killed, if a node logged a forbidden line, if a node lost its
-    data although no fault hit its disk, or if the healed cluster did not settle (agree on one
-    leader and one log). In the last case the anomaly says which node waited for which, and how the
-    last elections went. Inconclusive if the run ended too early to tell, or if Hearsay may have
-    caused the trouble itself.
+    Invalid if a node died that nobody killed, logged a forbidden line, or lost its data although no
+    fault hit its disk; or if the healed cluster did not serve again, or did not settle (agree on
+    one leader and one log).  What follows from a death is no anomaly of its own.  Inconclusive if
+    the run ended too early to tell, or if Hearsay may have caused the trouble itself.
     """
     seen = without_calls(events)
-    deaths = [event for event in seen if isinstance(event, NodeDied)]
-    settled = [event for event in seen if isinstance(event, Settled)]
-    doubts = [f"{_last_words(death)}; {death.excuse}" for death in deaths if death.excuse]
-    alarms = [event for event in seen if isinstance(event, LogAlarm)]
-    doubts += [f"{it.node} logged: {it.line}; {it.excuse}" for it in alarms if it.excuse]
-    doubts += [f"{event.words}; {event.excuse}" for event in settled if event.excuse]
-    anomalies = [
-        Anomaly(
-            kind="unexpected death",
-            symptom=_symptom(death),
-            source=SOURCE,
-            evidence=(),
-            explanation=_last_words(death),
-            details=death.last_lines,
-            at=death.time,
-            nodes=(death.node,),
-        )
-        for death in deaths
-        if not death.excuse
-    ]
-    anomalies += [
-        Anomaly(
-            kind="log alarm",
-            symptom=without_numbers(alarm.line),
-            source="Logs.alarms",
-            evidence=(),
-            explanation=f"{alarm.node} logged, at or before {alarm.time / 1e9:.3f} s: {alarm.line}",
-            details=(f"the line matches {alarm.pattern!r}",),
-            at=alarm.time,
-            nodes=(alarm.node,),
-        )
-        for alarm in alarms
-        if not alarm.excuse
-    ]
-    anomalies += _forgotten(seen, traces)
-    anomalies += [
-        Anomaly(
-            kind="never settles",
-            source=SOURCE,
-            evidence=(),
-            explanation=f"the cluster did not settle after every fault was healed: {event.detail}",
-            details=(*_waits(event), *_elections(traces)),
-            at=event.time,
-            since=max((end.time for end in seen if isinstance(end, FaultEnded)), default=0),
-            nodes=_stuck(event),
-        )
-        for event in settled
-        if not event.settled and not doubts
-    ]
-    doubt = Inconclusive(Cause.INCOMPLETE_EVIDENCE, doubts[0]) if doubts else None
-    if not settled and not anomalies:
-        return doubt or Inconclusive(
-            Cause.INCOMPLETE_EVIDENCE, "the run ended before the cluster could settle"
+    anomalies, doubts = list(_forgotten(seen, traces)), list[Inconclusive]()
+    for event in _troubles(seen):
+        match event:
+            case NodeDied():
+                anomaly = _death(event)
+            case LogAlarm():
+                anomaly = _alarm(event)
+            case Stuck():
+                anomaly = _unrecovered(event, events)
+            case Settled():
+                anomaly = _unsettled(event, seen, traces)
+            case _:
+                assert_never(event)
+        if event.excuse:
+            doubts.append(Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; {event.excuse}"))
+        elif isinstance(event, Stuck) and not (event.had_served and event.timeout_ns):
+            doubts.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
+        else:
+            anomalies.append(anomaly)
+    if not (settled := [event for event in seen if isinstance(event, Settled)]):
+        doubts.append(
+            Inconclusive(Cause.INTERRUPTED, "the run ended before the cluster could settle")
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
-    return conclude(anomalies, observed, settled[-1].detail if settled else "", doubt)
+    note = settled[-1].detail if settled else ""
+    return conclude(anomalies, observed, note, next(iter(doubts), None))
+
+
+def has_recovered(events: Iterable[Event]) -> bool:
+    """Return whether the run with this journal ended with a system that served and had settled."""
+    endings = [it for it in without_calls(events) if isinstance(it, Stuck | Settled)]
+    return all(isinstance(it, Settled) and it.settled for it in endings)
+
+
+def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck | Settled]:
+    """Yield the events that tell of trouble, but for those that follow from another."""
+    deaths = [event for event in events if isinstance(event, NodeDied)]
+    yield from deaths
+    fatal = {(death.node, fatal_line(death.last_lines).strip()) for death in deaths}
+    for alarm in (event for event in events if isinstance(event, LogAlarm)):
+        if (alarm.node, alarm.line.strip()) not in fatal:
+            yield alarm
+    # Healing starts every node, so one that is dead for good has died again since.
+    healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
+    has_dead_node = any(death.time >= healing for death in deaths)
+    unsettled = [event for event in events if isinstance(event, Settled) and not event.settled]
+    yield from (event for event in unsettled if _lagging(event) or not has_dead_node)
+    if not has_dead_node and all(map(_lagging, unsettled)):
+        stuck = [event for event in events if isinstance(event, Stuck)]
+        # If nothing is served, that is one failure, and not one for each service and node.
+        yield from sorted(stuck, key=_most_telling)[:1]
+
+
+def _most_telling(event: Stuck) -> tuple[bool, int]:
+    is_proven = event.had_served and event.timeout_ns
+    return not is_proven, ("reads", "changes", None).index(event.service)
+
+
+def _death(death: NodeDied) -> Anomaly:
+    return Anomaly(
+        kind="unexpected death",
+        symptom=_symptom(death),
+        source=SOURCE,
+        explanation=f"{death.node} died by itself at {seconds(death.time)}: {death.status}",
+        details=death.last_lines,
+        at=death.time,
+        nodes=(death.node,),
+    )
+
+
+def _alarm(alarm: LogAlarm) -> Anomaly:
+    return Anomaly(
+        kind="log alarm",
+        symptom=without_numbers(alarm.line),
+        source="Logs.alarms",
+        explanation=f"{alarm.node} logged, at or before {seconds(alarm.time)}: {alarm.line}",
+        details=(f"the line matches {alarm.pattern!r}",),
+        at=alarm.time,
+        nodes=(alarm.node,),
+    )
+
+
+def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
+    failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
+    nodes = sorted({it.node for it in failed if it.node}, key=by_number)
+    reasons = dict.fromkeys(it.outcome.reason for it in failed if not isinstance(it.outcome, Ok))
+    who = join_names(nodes) if nodes else "the system"
+    what = f"served no {stuck.service}" if stuck.service else "answered no calls"
+    when = f"from {seconds(stuck.since)} on{_after_fault(events, stuck.since)}"
+    if not stuck.had_served:
+        when = f"in the whole run: {next(iter(reasons), '')}"
+    elif stuck.timeout_ns:
+        when += f", and did not recover {_within(stuck.timeout_ns)}"
+    else:
+        when += ", but such calls could not be tried until the recovery time-out"
+    return Anomaly(
+        kind="never recovers",
+        symptom=stuck.service or "node hangs",
+        source=SOURCE,
+        explanation=f"{who} {what} {when}",
+        details=tuple(f"the last calls ended with: {reason}" for reason in reasons),
+        at=stuck.time,
+        since=stuck.since,
+        nodes=tuple(nodes),
+    )
+
+
+def _unsettled(
+    event: Settled, events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]
+) -> Anomaly:
+    """Say which node waited for which, and how the last elections went."""
+    healed = max((end.time for end in events if isinstance(end, FaultEnded)), default=0)
+    since = min(_lagging(event), default=healed)
+    return Anomaly(
+        kind="never settles",
+        symptom="member lags" if _lagging(event) else "",
+        source=SOURCE,
+        explanation=f"the cluster did not settle {_within(event.timeout_ns)}"
+        f"{_after_fault(events, since)}: {event.detail}",
+        details=(*_waits(event), *_elections(traces)),
+        at=event.time,
+        since=since,
+        nodes=_stuck(event),
+    )
+
+
+def _lagging(event: Settled) -> list[int]:
+    """Return since when each member has been behind the leader, by its status."""
+    return [wait.lags_since for wait in event.waits if wait.lags_since is not None]
+
+
+def _within(timeout_ns: int) -> str:
+    return f"within {timeout_ns / 1e9:g} s of healing (recovery_timeout_s)"
+
+
+def _after_fault(events: Iterable[Event], time: int) -> str:
+    """Name the last fault that had begun at ``time``, as the end of a clause; "" if none had."""
+    began = [it for it in events if type(it) is FaultBegan and it.time - STRIKING_NS <= time]
+    if not began:
+        return ""
+    target = f" of {join_names(began[-1].nodes)}" if began[-1].nodes else ""
+    return f", after {began[-1].kind}{target} at {seconds(began[-1].time)}"
 
 
 def _symptom(death: NodeDied) -> str:
-    """Return the exit status and the fatal line, or else what is constant in how the node ended."""
+    """Return exit status, fatal line and function, or else what is constant in how a node ended."""
     if (status := death.exit_status) is None:
         return without_numbers(death.status)
     name = f"exit code {status}" if isinstance(status, int) else status
     # Other signals come without warning, so the last line is whatever the node was busy with.
     chose_to_end = isinstance(status, int) or status == "SIGABRT"
     line = without_numbers(fatal_line(death.last_lines, may_be_any=chose_to_end))
-    return f"{name}: {line}" if line else name
-
-
-def _last_words(death: NodeDied) -> str:
-    return f"{death.node} died by itself at {death.time / 1e9:.3f} s: {death.status}"
+    frame = crash_frame(death.last_lines) if line else None
+    return (f"{name}: {line}" if line else name) + (f" (in {frame.function})" if frame else "")
 
 
 def _forgotten(

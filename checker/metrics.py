@@ -7,16 +7,9 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final
 
+from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import (
-    Anomaly,
-    Cause,
-    Inconclusive,
-    Invalid,
-    Observations,
-    Valid,
-    Verdict,
-)
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Valid, Verdict
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.quantities import format_count, list_names

@@ -1,14 +1,14 @@
 """Count what the faults of a run did to the service, and find its stalls.
 
-A *stall* is a period in which no call succeeded, although a majority of the nodes was healthy and
-connected, and was asked.
+A *stall* is a period in which no call succeeded, or no read, or no change, although a majority of
+the nodes was healthy and connected, and was asked.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -16,6 +16,7 @@ from msgspec import UNSET, Struct
 
 from hearsay.checker.answers import STRIKING_NS
 from hearsay.checker.availability import DOING_MAX, SOURCE, spans_of
+from hearsay.checker.failover import FailoverAttempt, attempts_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import (
@@ -26,10 +27,11 @@ from hearsay.histories.cluster.event import (
     Note,
     without_calls,
 )
-from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER
+from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import by_number, format_count, join_names, seconds
+from hearsay.histories.services import Service, ops_by_service
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
@@ -42,12 +44,16 @@ _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
 @dataclass(frozen=True, slots=True)
 class Stall:
-    """From ``began`` to ``ended`` no call succeeded; ``calls`` went to the healthy ``nodes``."""
+    """From ``began`` to ``ended`` no call succeeded; ``calls`` went to the healthy ``nodes``.
+
+    If there is a ``service``, this is true only of its calls.
+    """
 
     began: int
     ended: int
     nodes: tuple[str, ...]
     calls: int
+    service: Service | None = None
 
     @property
     def length(self) -> int:
@@ -63,9 +69,10 @@ class Impact(Struct, frozen=True, kw_only=True):
         restarts: The times that a fault ended the process of a node.
         served_during, served_between: The calls that succeeded while a fault was active, and
             in the rest of the main phase.
-        deposing: The kinds of the faults that stopped the leader or cut it off.
+        attempts: The faults that stopped the leader or cut it off, if another should take over.
         failed_over: The kinds of the faults under which the leader changed.
-        stall_ns: The longest stall.
+        stall_ns: The longest stall of all calls.
+        read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
     """
 
     faults: int = 0
@@ -73,9 +80,11 @@ class Impact(Struct, frozen=True, kw_only=True):
     restarts: int = 0
     served_during: int = 0
     served_between: int = 0
-    deposing: frozenset[str] = frozenset()
+    attempts: tuple[FailoverAttempt, ...] = ()
     failed_over: frozenset[str] = frozenset()
     stall_ns: int = 0
+    read_stall_ns: int = 0
+    change_stall_ns: int = 0
 
     def __add__(self, other: Impact) -> Impact:
         return Impact(
@@ -84,9 +93,11 @@ class Impact(Struct, frozen=True, kw_only=True):
             restarts=self.restarts + other.restarts,
             served_during=self.served_during + other.served_during,
             served_between=self.served_between + other.served_between,
-            deposing=self.deposing | other.deposing,
+            attempts=self.attempts + other.attempts,
             failed_over=self.failed_over | other.failed_over,
             stall_ns=max(self.stall_ns, other.stall_ns),
+            read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
+            change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
         )
 
     def __str__(self) -> str:
@@ -99,9 +110,23 @@ class Impact(Struct, frozen=True, kw_only=True):
         )
 
     @property
+    def deposing(self) -> frozenset[str]:
+        """Return the kinds of the ``attempts``."""
+        return frozenset(it.kind for it in self.attempts)
+
+    @property
     def longest_stall(self) -> str:
         """Return the end of a line that tells of it, or ""."""
-        return f"; longest stall {self.stall_ns / 1e9:.1f} s" if self.stall_ns else ""
+        return describe_longest("stall", self.stall_ns, self.read_stall_ns, self.change_stall_ns)
+
+
+def describe_longest(what: str, all_ns: int, reads_ns: int, changes_ns: int) -> str:
+    """Return "; longest stall 1.0 s", and the same for a service that stood still much longer."""
+    parts = [(what, all_ns)] if all_ns else []
+    for service, length in (("reads", reads_ns), ("changes", changes_ns)):
+        if length > all_ns + STALL_MIN_NS:
+            parts.append((f"{what} of {service}", length))
+    return "".join(f"; longest {name} {length / 1e9:.1f} s" for name, length in parts)
 
 
 def impact_of(
@@ -113,22 +138,25 @@ def impact_of(
     began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
     ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
     failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
-    answers, during, covered = _answers(history), 0, 0
+    answers, during, covered = _answers(history.ops), 0, 0
     for window in sorted(windows, key=lambda it: it.began):
         first = max(covered, bisect_left(answers, window.began))
         covered = max(first, bisect_right(answers, window.ended))
         during += covered - first
     marks = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
     served = max(covered, bisect_right(answers, marks[1] if len(marks) > 1 else FOREVER))
+    longest = {it.service: it.length for it in sorted(stalls, key=lambda it: it.length)}
     return Impact(
         faults=len(windows),
         failovers=len(failovers),
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
         served_during=during,
         served_between=served - during,
-        deposing=frozenset(it.kind for it in began.values() if deposes(it, nodes)),
+        attempts=tuple(attempts_of(events, nodes)),
         failed_over=frozenset(failovers),
-        stall_ns=max((it.length for it in stalls), default=0),
+        stall_ns=longest.get(None, 0),
+        read_stall_ns=longest.get("reads", 0),
+        change_stall_ns=longest.get("changes", 0),
     )
 
 
@@ -139,11 +167,23 @@ def without_failover(kinds: Iterable[str]) -> str:
 
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
     """Yield the stalls of the live run with this journal, as far as its calls prove them."""
-    others, answers = without_calls(events), _answers(history)
-    start = history.ops[0].invoked if history.ops else 0
-    silences = [(a, b) for a, b in pairwise((start, *answers, FOREVER)) if b - a > STALL_MIN_NS]
-    calls = _unserved(events, history)
-    for since, until, healthy in _healthy_periods(others, frozenset(nodes)):
+    yield from _stalls(events, history, nodes, history.ops)
+    for service, ops in ops_by_service(history).items():
+        for stall in _stalls(events, history, nodes, ops):
+            during = _ops_between(history, stall.began, stall.ended)
+            # If only the leader serves, it may by chance have got no call of this service.
+            serving = {op.node for op in during if isinstance(op.outcome, Ok)}
+            if not serving or not serving.isdisjoint(stall.nodes):
+                yield replace(stall, service=service)
+
+
+def _stalls(
+    events: Sequence[Event], history: History, nodes: Sequence[str], ops: Sequence[Op]
+) -> Iterator[Stall]:
+    bounds = (ops[0].invoked if ops else 0, *_answers(ops), FOREVER)
+    silences = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
+    calls = _unserved(events, history, ops)
+    for since, until, healthy in _healthy_periods(without_calls(events), frozenset(nodes)):
         for first, last in ((max(a, since), min(b, until)) for a, b in silences):
             if last - first <= STALL_MIN_NS:
                 continue
@@ -152,19 +192,24 @@ def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -
                 began, ended = max(first, chain[0].began), min(last, max(it.proves for it in chain))
                 stuck = sorted({it.node for it in chain}, key=by_number)
                 # Clients that change nodes all end up at one that hangs, though the others serve.
-                in_use = healthy & _nodes_asked(history, began - _HOLE_MAX_NS, ended)
+                recent = _ops_between(history, began - _HOLE_MAX_NS, ended)
+                in_use = healthy & {op.node for op in recent}
                 if ended - began > STALL_MIN_NS and 2 * len(stuck) > len(in_use):
                     yield Stall(began, ended, tuple(stuck), len(chain))
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
     """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
+    too_long = [stall for stall in stalls if stall.length > stall_max_s * 1e9]
+    total = [stall for stall in too_long if stall.service is None]
     found = [
         Anomaly(
             "stall",
-            f"no call succeeded for {stall.length / 1e9:.1f} s from {seconds(stall.began)} on,"
+            f"no {stall.service or 'call'} succeeded for {stall.length / 1e9:.1f} s"
+            f" from {seconds(stall.began)} on,"
             f" although a majority was healthy and connected; {join_names(stall.nodes)} got"
             f" {format_count(stall.calls, 'call')}",
+            symptom=stall.service or "",
             source=SOURCE,
             rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
             details=tuple(
@@ -176,15 +221,15 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             since=stall.began,
             at=stall.ended,
         )
-        for stall in stalls
-        if stall.length > stall_max_s * 1e9
+        for stall in too_long
+        if stall in total or all(it.ended < stall.began or stall.ended < it.began for it in total)
     ]
     observed = Observations(used=len(history.ops), what="operations")
     return conclude(found, observed, f"no stall was longer than {stall_max_s:g} s")
 
 
-def _answers(history: History) -> list[int]:
-    return sorted(op.completed for op in history.ops if isinstance(op.outcome, Ok))
+def _answers(ops: Iterable[Op]) -> list[int]:
+    return sorted(op.completed for op in ops if isinstance(op.outcome, Ok))
 
 
 class _Unserved(NamedTuple):
@@ -196,7 +241,7 @@ class _Unserved(NamedTuple):
     proves: int
 
 
-def _unserved(events: Sequence[Event], history: History) -> list[_Unserved]:
+def _unserved(events: Sequence[Event], history: History, ops: Iterable[Op]) -> list[_Unserved]:
     """Return the calls that did not succeed, or only late.
 
     Once faults have begun, a call without an answer proves only that it began in a stall: it may
@@ -205,7 +250,7 @@ def _unserved(events: Sequence[Event], history: History) -> list[_Unserved]:
     ends = {it.op: it.time for it in events if type(it) is Completed}
     calm_until = min((it.began - DOING_MAX for it in history.faults), default=FOREVER)
     calls = []
-    for op in history.ops:
+    for op in ops:
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = isinstance(op.outcome, Indeterminate) and ended > calm_until
@@ -227,9 +272,9 @@ def _chains(calls: Iterable[_Unserved]) -> list[list[_Unserved]]:
     return chains
 
 
-def _nodes_asked(history: History, since: int, until: int) -> set[str]:
+def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:
     first, last = (bisect_left(history.ops, at, key=lambda op: op.invoked) for at in (since, until))
-    return {op.node for op in history.ops[first:last]}
+    return history.ops[first:last]
 
 
 def _healthy_periods(

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeAlias
 
 import numpy as np
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.histories.columns import OUTCOMES, Columns, Int64s
+from hearsay.histories.columns import OUTCOMES, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
+from hearsay.histories.services import Service, ops_by_service
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
 """A period without answers is reported as unavailability only if it is longer than this."""
 
 _OK, _FAILED, _UNKNOWN = range(len(OUTCOMES))
+_Outcomes: TypeAlias = np.ndarray[tuple[int], np.dtype[np.uint8]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,8 +88,19 @@ def stats(history: History) -> Stats:
         counts=_counts(columns.outcome),
         by_function=by_function,
         latency=latency,
-        unavailable=_unavailable(columns),
+        unavailable=_unavailable(columns.invoked, columns.completed, columns.outcome),
     )
+
+
+def outages_by_service(history: History) -> dict[Service, tuple[TimeSpan, ...]]:
+    """Return what ``Stats.unavailable`` would be for the reads alone, and the changes alone."""
+    columns, outages = history.columns(), {}
+    for service, ops in ops_by_service(history).items():
+        rows = [op.index for op in ops]
+        outages[service] = _unavailable(
+            columns.invoked[rows], columns.completed[rows], columns.outcome[rows]
+        )
+    return outages
 
 
 def peak_concurrency(invoked: Int64s, completed: Int64s) -> int:
@@ -106,7 +119,7 @@ def peak_concurrency(invoked: Int64s, completed: Int64s) -> int:
     return int((np.arange(1, invoked.size + 1) - ended_before).max())
 
 
-def _counts(outcomes: np.ndarray[tuple[int], np.dtype[np.uint8]]) -> Counts:
+def _counts(outcomes: _Outcomes) -> Counts:
     ok, failed, unknown = np.bincount(outcomes, minlength=len(OUTCOMES)).tolist()
     return Counts(ok=ok, failed=failed, unknown=unknown)
 
@@ -118,23 +131,23 @@ def _latency(durations: Int64s) -> Latency:
     )
 
 
-def _unavailable(columns: Columns) -> tuple[TimeSpan, ...]:
+def _unavailable(invoked: Int64s, completed: Int64s, outcome: _Outcomes) -> tuple[TimeSpan, ...]:
     """Return the periods longer than ``UNAVAILABLE_AFTER`` in which no operation was answered.
 
     A period begins only once some operation is waiting; until then, the clients are merely idle.
     """
-    if not columns.invoked.size:
+    if not invoked.size:
         return ()
-    finite = columns.completed[columns.completed != FOREVER]
-    end = max(int(columns.invoked.max()), int(finite.max(initial=0)))
-    answers = columns.completed[columns.outcome == _OK]
-    bounds = np.sort(np.concatenate(([columns.invoked[0]], answers, [end])))
+    finite = completed[completed != FOREVER]
+    end = max(int(invoked.max()), int(finite.max(initial=0)))
+    answers = completed[outcome == _OK]
+    bounds = np.sort(np.concatenate(([invoked[0]], answers, [end])))
     windows: list[TimeSpan] = []
     for at in np.flatnonzero(np.diff(bounds) > UNAVAILABLE_AFTER).tolist():
         began, ended = int(bounds[at]), int(bounds[at + 1])
-        in_flight = (columns.invoked <= began) & (columns.completed > began)
-        if not (in_flight & (columns.completed != FOREVER)).any():
-            later = columns.invoked[(columns.invoked >= began) & (columns.invoked < ended)]
+        in_flight = (invoked <= began) & (completed > began)
+        if not (in_flight & (completed != FOREVER)).any():
+            later = invoked[(invoked >= began) & (invoked < ended)]
             if not later.size:
                 continue
             began = int(later.min())

@@ -13,12 +13,13 @@ from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.locks import ReentrantMutex
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.beginning import objects_of, steps_of, with_beginning
 from hearsay.histories.call import Increment, Ok, Read
 from hearsay.histories.history import History

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget, answers_in
-from hearsay.checker.verdict import Cause, Inconclusive, Observations, Verdict, conclude
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
@@ -84,7 +85,7 @@ def check_faults(events: Iterable[Event]) -> Verdict:
         more = [f"and {len(why) - REASONS_MAX:,} more"] if len(why) > REASONS_MAX else []
         reasons = "; ".join([*why[:REASONS_MAX], *more]) or "none came due"
         detail = f"no fault is known to have taken effect: {reasons}"
-        return Inconclusive(Cause.NOTHING_TO_CHECK, detail)
+        return Inconclusive(Cause.NO_EFFECT, detail)
     left_out = (("faults without effect", len(vain)), ("faults of unknown effect", len(doubtful)))
     return conclude((), Observations(used=proven, what="faults took effect", left_out=left_out))
 

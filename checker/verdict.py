@@ -5,25 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
-from enum import Enum
 from typing import Any, Final, NamedTuple, TypeAlias, assert_never
 
 from msgspec import UNSET
 
+from hearsay.checker.causes import Cause, by_severity
 from hearsay.checker.two_logs import TwoLogs
 from hearsay.histories.call import Call
 from hearsay.histories.notation import describe_call
 from hearsay.histories.quantities import counted_phrase
-
-
-class Cause(Enum):
-    """The reason why a check could not decide."""
-
-    TIME_LIMIT = "time limit"
-    MEMORY_LIMIT = "memory limit"
-    NOTHING_TO_CHECK = "nothing to check"
-    INCOMPLETE_EVIDENCE = "incomplete evidence"
-    CHECKER_CRASHED = "checker crashed"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -317,7 +307,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
     """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
 
     An invalid result has the anomalies and notes of all invalid verdicts.  An inconclusive result
-    is the first crash of a checker, or else the first inconclusive verdict.  A valid result adds up
+    is the first of the inconclusive verdicts with the most severe cause.  A valid result adds up
     all observations, but keeps only the first ``note`` and ``holds``.  The anomalies are in the
     order in which they became visible, so that every report names the same one first.  Without any
     verdict the result is ``Inconclusive``: a run that checked nothing does not pass.
@@ -341,13 +331,14 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 unknowns.append(verdict)
             case _:
                 assert_never(verdict)
+    unknowns.sort(key=lambda unknown: by_severity(unknown.cause))
     if anomalies:
         in_time = tuple(sorted(anomalies, key=by_time))
         return Invalid(
             in_time, _listed(*consequences), uncarried, loss, undecided=next(iter(unknowns), None)
         )
     if unknowns:
-        return min(unknowns, key=lambda unknown: unknown.cause is not Cause.CHECKER_CRASHED)
+        return unknowns[0]
     if not valid:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
     observed = _merged([each.observed for each in valid])

@@ -22,6 +22,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Opened,
     Settled,
+    Stuck,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow, History
@@ -123,7 +124,7 @@ class _Pairing:
                 self.faults_began[fault] = event
             case FaultEnded(fault=fault):
                 self._fault_ended(event)
-            case NodeDied() | LogAlarm() | Note():
+            case NodeDied() | LogAlarm() | Stuck() | Note():
                 pass
             case _:
                 assert_never(event)

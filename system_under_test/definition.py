@@ -150,6 +150,9 @@ def _check_attributes(system: System) -> None:
         if not tolerates(old) and tolerates(f"{old}?") and system.campaign.allows(new):
             raise ValueError(f"{name}.campaign.tolerates: {old!r} is now written {new}")
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
+    require_positive(f"{name}.recovery_timeout_s", system.recovery_timeout_s)
+    if system.automatic_failover not in (True, False):
+        raise ValueError(f"{name}.automatic_failover is {system.automatic_failover!r}, not a bool")
     if system.stall_max_s is not None:
         require_positive(f"{name}.stall_max_s", system.stall_max_s)
     if not require_tuple(f"{name}.ports", ports):
@@ -214,6 +217,11 @@ def variants_of(system: System) -> dict[str, tuple[str, ...]]:
 
 
 # --- roles -----------------------------------------------------------------------------
+
+
+def recovery_timeout_s(system: System) -> float:
+    """Return the seconds that ``system`` may take to recover after healing."""
+    return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
 
 
 def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:

@@ -159,8 +159,13 @@ class System(abc.ABC):
             ``node.roles``, and faults can target a role.
         start_timeout_s: The seconds that a node may take to listen, and half of those that it may
             then take to get ready for the run.
-        stall_max_s: The seconds for which no call may succeed while a majority of the nodes is
-            healthy and connected.  A longer stall is a violation; by default it is only reported.
+        stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
+            the nodes is healthy and connected.  A longer stall is a violation; by default it is
+            only reported.
+        recovery_timeout_s: The seconds after healing within which the system must serve reads and
+            changes again, and its members must catch up.  It gets at least ``start_timeout_s`` and
+            ``stall_max_s``.
+        automatic_failover: False if no other node takes over by itself when the leader fails.
         files: Which files hold a node's data, and what they survive.
         logs: Which lines of a node's log matter.
         clients: How your clients behave.
@@ -176,6 +181,8 @@ class System(abc.ABC):
     roles: Mapping[str, int] = MappingProxyType({})
     start_timeout_s: float = 30.0
     stall_max_s: float | None = None
+    recovery_timeout_s: float = 60.0
+    automatic_failover: bool = True
     files: Files = Files()
     logs: Logs = Logs()
     clients: Clients = Clients()
@@ -249,7 +256,8 @@ class System(abc.ABC):
 
         Hearsay asks repeatedly until every node is ready, before the run begins and after all
         faults are healed.  Unless you override it, a node is ready when its first port accepts
-        connections or, on a host, datagrams.
+        connections or, on a host, datagrams.  If you do, it alone decides: a standby need not
+        listen.
         """
         del node
         return True

@@ -20,7 +20,8 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, reads_without_origin
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Ok, Read, Value, Write, observes
 from hearsay.histories.columns import Int64s
 from hearsay.histories.history import History

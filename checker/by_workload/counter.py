@@ -11,7 +11,8 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
 from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History

@@ -16,7 +16,8 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, Terms, anomaly, without_origin
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
@@ -63,7 +64,7 @@ class LogChecker:
         undecided = None
         if unread:
             undecided = Inconclusive(
-                Cause.INCOMPLETE_EVIDENCE,
+                Cause.FEW_ANSWERS,
                 f"{unread:,} acknowledged batches were never read, nor was any later batch, so they"
                 " may or may not be lost; read the log to its end",
             )

@@ -16,7 +16,8 @@ from hearsay.checker.by_workload.answers import (
     snapshots,
 )
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op

@@ -14,7 +14,8 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op

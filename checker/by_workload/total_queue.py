@@ -13,7 +13,8 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, Terms, anomaly, without_origin
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude, with_loss
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
@@ -98,7 +99,7 @@ class TotalQueueChecker:
         undecided = None
         if unseen and not any(map(_is_drained, queues.values())):
             detail = f"no queue was drained, so {format_count(unseen, 'element')} may be lost"
-            undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
+            undecided = Inconclusive(Cause.FEW_ANSWERS, detail)
         tally.allowed["duplicated elements"] = duplicated
         note = (
             f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
-from hearsay.checker.verdict import Cause
+from hearsay.checker.causes import Cause
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Int64s

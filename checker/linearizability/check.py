@@ -16,6 +16,7 @@ from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.checker.anomalies import visible_at
 from hearsay.checker.base import Budget, Model, State, answers_in, by_object
+from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import (
@@ -40,7 +41,6 @@ from hearsay.checker.models.shortcuts import as_model, judge_by, model_for
 from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
-    Cause,
     CheckerError,
     Inconclusive,
     Verdict,

@@ -8,10 +8,11 @@ from itertools import repeat
 from typing import Final, TypeAlias
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.findings import Violations, Witness
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict
+from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.quantities import counted_phrase
 

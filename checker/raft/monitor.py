@@ -6,19 +6,13 @@ from collections import deque
 from dataclasses import dataclass
 from typing import Final, assert_never
 
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.cluster import Cluster, TraceEvidence
 from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.prefix import OutOfRange, Prefix
 from hearsay.checker.raft.replica import Replica
-from hearsay.checker.verdict import (
-    Anomaly,
-    Cause,
-    Inconclusive,
-    Invalid,
-    Observations,
-    Verdict,
-)
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,

@@ -13,6 +13,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import (
     IMPLIES,
     RULES_OUT,
@@ -52,7 +53,7 @@ from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
 from hearsay.checker.transactions.sessions import broken_guarantees
 from hearsay.checker.transactions.words import Words
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import NOTHING
 from hearsay.histories.history import History
 from hearsay.histories.quantities import format_count

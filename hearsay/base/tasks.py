@@ -26,6 +26,17 @@ async def all_of(works: Iterable[Coroutine[Any, Any, object]]) -> None:
             raise result
 
 
+async def first_of(*works: Coroutine[Any, Any, object]) -> object:
+    """Return the result of the coroutine that ends first, or raise its error; cancel the others."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return next(task for task in tasks if task.done()).result()
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
 # --------------------------------------------------------------------------------------
 # End a live run when one of Hearsay's callbacks or background tasks raises.
 #

@@ -8,6 +8,7 @@ record counts.  When a campaign is resumed, the items without a record are perfo
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import chain
@@ -34,11 +35,14 @@ from hearsay.campaign.records import (
     subject_of,
     undone,
 )
+from hearsay.campaign.sampling import TIME
 from hearsay.campaign.simulator import has_simulator
+from hearsay.campaign.sizing import sizes_for
 from hearsay.campaign.spec import NO_CANARY, Spec, choices_of, known_of, tasks_of, typed_runs
 from hearsay.campaign.starts import Starts
 from hearsay.campaign.summary import Ending, is_finished, planned
 from hearsay.campaign.task import Task, required_of
+from hearsay.checker.failover import FailoverAttempt
 from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import commit
@@ -51,8 +55,7 @@ LIVE_SHRINK_S: Final = 60.0
 TRIALS_MIN: Final = 10
 """A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN: Final = 1.05
-"""At this multiple of the time limit, whatever still runs is given up."""
-_SLACK: Final = 1.25
+"""At this multiple of the time limit, shrinking and repeating failed runs is given up."""
 CONCLUDING_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
 KNOWN_KEPT: Final = 3
@@ -147,7 +150,8 @@ class Conductor:
     ) -> None:
         """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
-        self.tasks = tasks_of(record.spec, record.first_fresh, record.choices)
+        self.tasks = list(tasks_of(record.spec, record.first_fresh, record.choices))
+        """The planned runs; those that have begun have the sizes that they got."""
         self.findings = directory.read_findings()
         self._directory = directory
         self._workers = workers
@@ -166,7 +170,12 @@ class Conductor:
         self._waiting = self._runs()
         self._slowest = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
+        self._choices = record.choices
+        self._sizes: dict[int, dict[str, float]] = {}
+        self._attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
+        """The faults on a leader so far, by ``Task.configuration``."""
         for ran in self.findings.ran.values():
+            self.tasks[ran.task] = _with_sizes(self.tasks[ran.task], ran.sizes)
             self._time(ran)
 
     @property
@@ -205,13 +214,10 @@ class Conductor:
     def check_time(self) -> None:
         """End ``conduct`` if the time is over; call this while it waits.
 
-        Only a required run that never had a chance to end in time is let finish.
+        A run that has begun is always awaited: its worker interrupts it if it takes too long.
         """
         limit = self.spec.budget.seconds or math.inf
-        owed = (self.tasks[number] for number in self._required - self.findings.ran.keys())
-        if self.seconds > OVERRUN * limit and not any(
-            self._starts.allows(task) and _SLACK * task.expected_seconds > limit for task in owed
-        ):
+        if self.seconds > OVERRUN * limit and self._begun <= self.findings.ran.keys():
             raise _OutOfTime
 
     def _search(self) -> None:
@@ -224,7 +230,8 @@ class Conductor:
         if (task := next(chain(probes, self._waiting), None)) is None:
             return self._urgent()
         self._begun.add(task.number)
-        return Run(task=task)
+        limit = self.spec.budget.seconds
+        return Run(task=task, seconds=None if limit is None else limit - self.seconds)
 
     def groups(self) -> list[Group]:
         return group_findings(self.findings)
@@ -234,7 +241,8 @@ class Conductor:
         for _, result in self._workers.spread(items):
             record = result
             if isinstance(record, Ran):
-                record = msgspec.structs.replace(record, at=round(self.seconds, 1))
+                sizes = self._sizes.pop(record.task, {})
+                record = msgspec.structs.replace(record, at=round(self.seconds, 1), sizes=sizes)
                 if self._is_repetition(record):  # ``sweep`` deletes it.
                     record = msgspec.structs.replace(record, run="")
             if self.findings.add(record):
@@ -259,7 +267,9 @@ class Conductor:
         return sum(ran.known == new.known for ran in self.findings.ran.values()) >= KNOWN_KEPT
 
     def _time(self, record: Record) -> None:
-        """Update the duration of the slowest run, which is the estimate for the next one."""
+        """Update the estimates of how long the next run, and the next failover, will take."""
+        if isinstance(record, Ran) and record.impact is not None:
+            self._attempts[self.tasks[record.task].configuration] += record.impact.attempts
         if isinstance(record, Ran) and self.tasks[record.task].is_random:
             self._overheads.append(record.seconds - self.tasks[record.task].expected_seconds)
         elif isinstance(record, Ran):
@@ -282,11 +292,27 @@ class Conductor:
             if self._failed >= (self.spec.budget.failures or math.inf):
                 self._ending = Ending.ENOUGH_FAILURES
                 return
-            is_required = task.number in self._required
-            if is_required or self._fits(self._expected(Run(task=task)) + self._kept_back()):
-                yield task
+            # Sizing only lengthens a run, and takes too long for thousands that will not fit.
+            sizes = self._sizes_for(task) if task.live and self._has_room(task) else {}
+            if self._has_room(sized := _with_sizes(task, sizes)):
+                self.tasks[task.number], self._sizes[task.number] = sized, sizes
+                yield sized
             elif not task.is_extra:
                 self._ending = Ending.BUDGET_SPENT
+
+    def _has_room(self, task: Task) -> bool:
+        is_required = task.number in self._required
+        return is_required or self._fits(self._expected(Run(task=task)) + self._kept_back())
+
+    def _sizes_for(self, task: Task) -> dict[str, float]:
+        budget = self.spec.budget
+        fixed = None if task.choices is None else self._choices[task.choices].fixed
+        return sizes_for(
+            task,
+            self._attempts[task.configuration],
+            seconds_left=min((budget.seconds or math.inf) - self.seconds, budget.task_seconds / 2),
+            may_lengthen="time_s" not in task.given if fixed is None else TIME not in fixed,
+        )
 
     def _urgent(self) -> Item | None:
         """Return a shrinking that cannot wait for the last runs, since its time has begun."""
@@ -372,6 +398,10 @@ class Conductor:
                 return max(task.expected_seconds, self._slowest[task.live])
             case Watch():
                 return 0.0
+
+
+def _with_sizes(task: Task, sizes: dict[str, float]) -> Task:
+    return msgspec.structs.replace(task, given=task.given | sizes)
 
 
 class _Asking:

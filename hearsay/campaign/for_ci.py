@@ -37,6 +37,7 @@ def markdown(summary: Summary) -> str:
     failures = ("\n\n".join(filter(None, _failure(group, summary))) for group in summary.groups)
     parts = (
         *head,
+        *_bounded(map(_code, wording.warnings(summary))),
         *_bounded(failures),
         *_known(summary),
         "### What was covered",
@@ -89,7 +90,6 @@ def _known(summary: Summary) -> Iterator[str]:
             for one in summary.known
         )
         yield "\n".join(_bounded(lines))
-        yield from _bounded(map(_code, wording.warnings(summary)))
 
 
 def _covered(summary: Summary) -> Iterator[str]:
@@ -162,7 +162,7 @@ def junit(summary: Summary, tasks: Sequence[Task], findings: Findings) -> bytes:
     # Otherwise a campaign that made too few runs, or missed its canary, would look green.
     if summary.exit_code and not any(ran.verdict in _TAGS for ran in findings.ran.values()):
         cases.append(_error(f"{wording.headline(summary)} {wording.ending(summary)}"))
-    return _file(summary.campaign, cases, wording.versions(summary))
+    return _file(summary.campaign, cases, wording.versions(summary), wording.warnings(summary))
 
 
 def junit_of_error(problem: str) -> bytes:
@@ -176,7 +176,12 @@ def _error(problem: str) -> ET.Element:
     return case
 
 
-def _file(campaign: str, cases: Sequence[ET.Element], versions: Mapping[str, str]) -> bytes:
+def _file(
+    campaign: str,
+    cases: Sequence[ET.Element],
+    versions: Mapping[str, str],
+    warnings: Sequence[str] = (),
+) -> bytes:
     root = ET.Element("testsuites", name="hearsay")
     outcomes = Counter(outcome.tag for case in cases for outcome in case)
     suite = ET.SubElement(
@@ -193,6 +198,8 @@ def _file(campaign: str, cases: Sequence[ET.Element], versions: Mapping[str, str
     for name, value in versions.items():
         ET.SubElement(properties, "property", name=visible(name), value=visible(value))
     suite.extend(cases)
+    if warnings:
+        ET.SubElement(suite, "system-err").text = "\n".join(map(visible, warnings))
     ET.indent(root)
     written: bytes = ET.tostring(root, encoding="utf-8", xml_declaration=True)
     return written + b"\n"

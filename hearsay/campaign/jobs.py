@@ -15,7 +15,7 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     Attributes:
         seconds: Time limit of the campaign, if any; no run begins that would end later.
-        task_seconds: A run or a shrinking that takes longer is killed.
+        task_seconds: A run or a shrinking that takes longer is ended.
         check_seconds: Time limit of one run's checks.
         shrink_seconds: Time for shrinking one failure; CPU time in the simulator.
         groups: At most this many failures are shrunk.
@@ -51,9 +51,13 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
 
 
 class Run(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: make and judge the run that ``task`` describes."""
+    """A job for a campaign worker: make and judge the run that ``task`` describes.
+
+    ``seconds`` is the time that the campaign has left, or ``None`` if it has no limit.
+    """
 
     task: Task
+    seconds: float | None = None
 
 
 class RunAgain(Struct, frozen=True, kw_only=True, tag=True):

@@ -31,8 +31,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     """A ``[[known]]`` table: a failure that is expected, perhaps only in some runs.
 
     Attributes:
-        signature: The failure's signature; required unless there is a finding.
-        finding: "CHECKER: KIND"; without a signature, it matches all symptoms of that kind.
+        signature: The failure's signature, as a summary gives it.
         reason: Why it is accepted, such as a link to the bug report.
         workload: Only in runs of this workload.
         faults: Only in runs in which all these kinds of faults were injected.
@@ -42,8 +41,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         option: Only in runs that set these options of the workload.
     """
 
-    signature: str = ""
-    finding: str = ""
+    signature: str
     reason: str
     workload: str | None = None
     faults: tuple[str, ...] = ()
@@ -63,11 +61,6 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         return ", ".join(
             f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
         )
-
-    def names(self, signature: str) -> bool:
-        """Return whether this entry is about the failure with that signature."""
-        is_of_kind = not self.finding or f"{signature}: ".startswith(f"{self.finding}: ")
-        return is_of_kind and self.signature in ("", signature)
 
     def applies_to(self, options: RunOptions, faults: Collection[str]) -> bool:
         """Return whether a run meets all conditions; ``faults`` were injected, by its journal."""
@@ -102,10 +95,9 @@ def read_known(
     entries = file.decode(_File).known
     workloads, faults = [*workloads, *WORKLOADS, *PEERS], [*faults, *FAULT_KINDS]
     for number, entry in enumerate(entries):
-        field = "finding" if entry.finding and not entry.signature else "signature"
-        if not all((text := getattr(entry, field)).partition(": ")):
+        if not all((text := entry.signature).partition(": ")):
             problem = f"{text!r} does not begin with 'CHECKER: KIND'; copy a summary's entry"
-            raise file.wrong(("known", number, field), problem)
+            raise file.wrong(("known", number, "signature"), problem)
         if not entry.reason.strip():
             raise file.wrong(("known", number, "reason"), "is empty; say why this is accepted")
         if not any(map(entry.is_about, systems)):

@@ -30,6 +30,7 @@ from hearsay.campaign.known import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
+from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.outages import Impact
 from hearsay.driver.system_file import load_system
 from hearsay.report.wording import shorten
@@ -126,11 +127,7 @@ apart, and only too many of them make the campaign inconclusive.
 """
 
 TOLERATED: Final = "inconclusive (tolerated)"
-"""The verdict of an inconclusive run with faults, whose options the campaign has chosen.
-
-Nobody asked for that very run, and a harsh mix of faults leaves little to judge even in a healthy
-system.  So these are reported and kept, but counted apart, too.
-"""
+"""The verdict of any other run whose cause ``checker.causes.RULES`` tolerates.  It is kept."""
 
 KNOWN: Final = "known"
 """The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""
@@ -156,7 +153,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         invariants: The invariants that were checked.
         evidence: The proof of the first of ``found``.
         known: The indexes of the known failures that the run showed.
-        excused: The signatures that they match.
+        sizes: The options that the campaign has set to suit the system's failovers.
     """
 
     task: int
@@ -175,7 +172,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     invariants: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
-    excused: tuple[str, ...] = ()
+    sizes: dict[str, float] = {}
 
     @property
     def key(self) -> tuple[str, int, int]:
@@ -253,7 +250,7 @@ CODES: Final = {
     "valid": ExitCode.VALID,
     "invalid": ExitCode.INVALID,
     "inconclusive": ExitCode.INCONCLUSIVE,
-    "environment": ExitCode.ENVIRONMENT,
+    "environment": RULES[Cause.NOT_RUN].exit_code,
 }
 
 

@@ -19,6 +19,7 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import MS
+from hearsay.driver.planning import FAULT_MARGIN_S, read_fault_time
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.plan import Pace
 
@@ -45,7 +46,7 @@ LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
 _TIMES_S: Final = (18, 18, 26, 18, 26, 45)
-"""The lengths of a theme's runs, in turn; 18 s holds two failovers even of a slow system."""
+"""The lengths of a theme's runs, in turn; ``sizing`` lengthens them for a slow system."""
 
 
 class Choices(Struct, frozen=True, kw_only=True):
@@ -162,6 +163,9 @@ def typed_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[
             plain[name] = text
         elif (name, text) not in _PLAIN.items():
             plain[name] = True if name == AT_EVENTS else int(text)
+    if fault_time := fixed.get("fault_time"):
+        needed_s = math.ceil(read_fault_time(fault_time)[1] + FAULT_MARGIN_S)
+        plain[TIME] = max(plain.get(TIME, 0), needed_s)
     return {**plain, **fixed, **{name: pairs or None for name, pairs in typed.items()}}
 
 

@@ -22,6 +22,7 @@ from hearsay.campaign.known import KnownFailure, read_known
 from hearsay.campaign.sampling import Choices, pairs_in, probes_of, sample, typed_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
+from hearsay.driver.planning import read_fault_time
 from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.errors import Field
 from hearsay.runs.limits import LIMITS, not_a_bug, seeds_of
@@ -172,8 +173,8 @@ def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
         matrix=(Matrix(world="live", randomize=True, seeds=seeds, **chosen),),
         name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
         canary=CANARY if system == BUILT_IN else NO_CANARY,
-        # Shrinking repeats a run anyway.  A check that needs long is not worth the runs it costs.
-        budget=CampaignBudget(seconds=seconds, shrink_seconds=300, check_seconds=20, reruns=0),
+        # Shrinking repeats a run anyway.
+        budget=CampaignBudget(seconds=seconds, shrink_seconds=300, reruns=0),
     )
     return spec, text
 
@@ -184,6 +185,11 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
     Raises:
         BadInput: An option is wrong; the message names it.
     """
+    limit_s = min(spec.budget.seconds or math.inf, spec.budget.task_seconds)
+    for fault_time in filter(None, (typed.get("fault_time") for typed in typed_runs(spec))):
+        if read_fault_time(fault_time)[1] >= limit_s:
+            why = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
+            raise BadOption("--fault-time", why)
     return tuple(
         replace(choices, matrix=number, budget_s=spec.budget.seconds)
         for number, matrix in enumerate(spec.matrix)

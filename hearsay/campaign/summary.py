@@ -28,7 +28,11 @@ from hearsay.campaign.sampling import FAULTS, NO_FAULTS, Choices, pairs_in
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.starts import Starts
 from hearsay.campaign.task import Task, required_of
+from hearsay.checker.causes import RULES, Cause
+from hearsay.checker.failover import FailoverAttempt, missing_failover
 from hearsay.checker.outages import Impact
+from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.quantities import format_count
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 
@@ -96,18 +100,13 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
 
 
 class KnownSummary(Struct, frozen=True, kw_only=True):
-    """A known failure, the number of runs that showed it, and the first of them in the store.
+    """A known failure, the number of runs that showed it, and the first of them in the store."""
 
-    ``finding`` is the entry's signature, unless it has none.  Then ``matched`` lists the
-    signatures that it has excused.
-    """
-
-    finding: str
+    signature: str
     conditions: str
     reason: str
     size: int
     run: str
-    matched: tuple[str, ...] | None = None
 
 
 class CanarySummary(Struct, frozen=True, kw_only=True):
@@ -152,7 +151,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
-        no_effect_percent: The share of ``NO_EFFECT`` runs that the campaign file allows.
+        doubts: The reasons why the campaign cannot be valid, even if all its runs are.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -173,7 +172,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     impact: Impact = Impact()
     checked: dict[str, int]
     invariants: tuple[str, ...]
-    no_effect_percent: float = 0.0
+    doubts: tuple[Inconclusive, ...] = ()
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[Cell, ...]
@@ -196,26 +195,6 @@ class Summary(Struct, frozen=True, kw_only=True):
         """Return the numbers of "live" and "simulated" runs that were made, if any were planned."""
         return {world: counts.total() for world, counts in _by_world(self.table).items()}
 
-    @property
-    def missed(self) -> tuple[str, ...]:
-        """Return "live" and/or "simulated" if such runs were planned, but not one was made."""
-        return _missed(self.table)
-
-    @property
-    def too_many_no_effect(self) -> tuple[str, ...]:
-        """Return "live" and/or "simulated" if no fault took effect in too many such runs."""
-        return _too_many_no_effect(self.table, self.no_effect_percent)
-
-    @property
-    def is_faultless(self) -> bool:
-        """Return whether live runs with faults were planned, but not one of them was judged."""
-        return _is_faultless(self.table)
-
-    @property
-    def too_many_tolerated(self) -> bool:
-        """Return whether most of the random runs could not be judged."""
-        return _too_many_tolerated(self.table)
-
 
 def summarize(
     campaign: str,
@@ -235,7 +214,8 @@ def summarize(
     """
     canary = findings.canary
     table = _table(planned(tasks, findings), findings)
-    code = _code(record, findings, ending, table)
+    doubts = tuple(_doubts(record, tasks, findings, ending, table))
+    code = _exit_code(findings, doubts)
     runs = findings.ran.values()
     counts = _counts(runs)
     return Summary(
@@ -256,7 +236,7 @@ def summarize(
         impact=_impact(runs),
         checked=Counter(sorted(name for ran in runs for name in ran.checked)),
         invariants=tuple(sorted({name for ran in runs for name in ran.invariants})),
-        no_effect_percent=record.spec.no_effect_percent,
+        doubts=doubts,
         canary=None
         if canary is None
         else CanarySummary(
@@ -284,29 +264,59 @@ def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
     ]
 
 
-def _code(
-    record: CampaignRecord, findings: Findings, ending: Ending, table: Sequence[Cell]
-) -> ExitCode:
-    """Return the exit code of the campaign: the worst code of all its runs.
-
-    A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
-    valid if it made none of its planned live runs, or none of its planned simulated runs, or judged
-    none of its live runs with faults. ``NO_EFFECT`` and ``TOLERATED`` runs count only if
-    there are too many.
-    """
+def _exit_code(findings: Findings, doubts: Iterable[Inconclusive]) -> ExitCode:
+    """Return the campaign's exit code: the worst of its doubts, and of the runs not tolerated."""
     codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict in CODES]
     codes += [ExitCode.VALID for ran in findings.ran.values() if ran.verdict == KNOWN]
-    too_many_no_effect = _too_many_no_effect(table, record.spec.no_effect_percent)
-    is_thin = (
-        _missed(table) or too_many_no_effect or _too_many_tolerated(table) or _is_faultless(table)
-    )
-    if ending is Ending.INTERRUPTED or is_thin:
-        codes.append(ExitCode.INCONCLUSIVE)
-    if record.spec.canary != NO_CANARY:
-        canary = findings.canary
-        if canary is None or canary.seed is None:
-            codes.append(ExitCode.INCONCLUSIVE)
-    return worst(codes)
+    return worst((*codes, *(RULES[doubt.cause].exit_code for doubt in doubts)))
+
+
+def _doubts(
+    record: CampaignRecord,
+    tasks: Sequence[Task],
+    findings: Findings,
+    ending: Ending,
+    table: Sequence[Cell],
+) -> Iterator[Inconclusive]:
+    if ending is Ending.INTERRUPTED:
+        yield Inconclusive(Cause.INTERRUPTED, "the campaign was interrupted")
+    gaps = (*_missing_failovers(tasks, findings), *_gaps(table, record.spec.no_effect_percent))
+    yield from (Inconclusive(Cause.LITTLE_TESTED, gap) for gap in gaps)
+    canary = findings.canary
+    if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
+        what = "was not made" if canary is None else "failed"
+        yield Inconclusive(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+
+
+def _missing_failovers(tasks: Sequence[Task], findings: Findings) -> Iterator[str]:
+    attempts: dict[str, list[FailoverAttempt]] = {}
+    for ran in findings.ran.values():
+        if ran.impact is not None:
+            attempts.setdefault(tasks[ran.task].configuration, []).extend(ran.impact.attempts)
+    for system, made in attempts.items():
+        if message := missing_failover(made):
+            yield f"no failover was tested: in {system}, {message}"
+
+
+def _gaps(table: Sequence[Cell], no_effect_percent: float) -> Iterator[str]:
+    """Say in which ways the runs have tested too little.
+
+    Each world counts by itself; otherwise the many simulated runs would hide the few live ones.
+    """
+    for world, made in _by_world(cell for cell in table if not cell.is_random).items():
+        if 100 * made[NO_EFFECT] > no_effect_percent * made.total():
+            yield (
+                f"no fault took effect in {format_count(made[NO_EFFECT], 'run')}, which is more"
+                f" than the {no_effect_percent:g}% of {world} runs that are allowed"
+            )
+    for world, made in _by_world(table).items():
+        if not made.total():
+            yield f"no {world} run was made"
+    for world, made in _by_world(cell for cell in table if cell.faults != "none").items():
+        if world == "live" and not (made["valid"] or made["invalid"] or made[KNOWN]):
+            yield "no live run with faults was judged"
+        elif 2 * (made[NO_EFFECT] + made[TOLERATED]) > made.total():
+            yield f"most {world} runs with faults proved nothing"
 
 
 def is_finished(path: Path) -> bool:
@@ -339,14 +349,12 @@ def _impact(runs: Iterable[Ran]) -> Impact:
 def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]:
     for number, entry in enumerate(record.known):
         runs = [ran for ran in findings.ran.values() if number in ran.known]
-        excused = {name: None for ran in runs for name in ran.excused if entry.names(name)}
         yield KnownSummary(
-            finding=entry.signature or entry.finding,
+            signature=entry.signature,
             conditions=entry.conditions,
             reason=entry.reason,
             size=len(runs),
             run=runs[0].run if runs else "",
-            matched=None if entry.signature else tuple(excused),
         )
 
 
@@ -422,30 +430,6 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
         )
         for ((world, workload, faults, nodes, bug), is_random), counts in sorted(cells.items())
     )
-
-
-def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
-    """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
-    return tuple(world for world, made in _by_world(table).items() if not made.total())
-
-
-def _too_many_no_effect(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
-    """Return the kinds of run of which more than ``percent`` had no fault that took effect.
-
-    Each kind counts by itself; otherwise the many simulated runs would hide the few live ones.
-    """
-    worlds = _by_world(cell for cell in table if not cell.is_random).items()
-    return tuple(world for world, made in worlds if 100 * made[NO_EFFECT] > percent * made.total())
-
-
-def _is_faultless(table: Iterable[Cell]) -> bool:
-    made = _by_world(cell for cell in table if cell.faults != "none").get("live")
-    return made is not None and not (made["valid"] or made["invalid"] or made[KNOWN])
-
-
-def _too_many_tolerated(table: Iterable[Cell]) -> bool:
-    made = _by_world(cell for cell in table if cell.is_random).get("live", Counter())
-    return 2 * (made[NO_EFFECT] + made[TOLERATED]) > made.total()
 
 
 def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:

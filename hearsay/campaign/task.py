@@ -8,9 +8,13 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from hearsay.campaign.sampling import SETTING
 from hearsay.driver.planning import live_options
-from hearsay.driver.system_file import command_for
+from hearsay.driver.system_file import command_for, load_system
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
+from hearsay.runs.system_table import BUILT_IN
+from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.system import System
 
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the
@@ -54,6 +58,10 @@ class Task(Struct, frozen=True, kw_only=True):
         return bool(self.given.get("deterministic"))
 
     @property
+    def system_name(self) -> str:
+        return str(self.given.get("system", BUILT_IN))
+
+    @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
         world = "deterministic" if self.is_deterministic else "live" if self.live else "simulated"
@@ -71,6 +79,18 @@ class Task(Struct, frozen=True, kw_only=True):
             return SIMULATED_S
         options = RunOptions(seed=self.seed, **self.given)
         return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
+
+    def system(self) -> System:
+        """Load the system, with its settings; raise ``BadInput`` if that fails."""
+        return with_settings(load_system(self.system_name), self.given.get("settings", {}))
+
+    @property
+    def configuration(self) -> str:
+        """Return the system's name, with the settings that the user has chosen for it."""
+        varied = {name.removeprefix(SETTING) for name in self.sampled if name.startswith(SETTING)}
+        settings = self.given.get("settings", {}).items()
+        chosen = (f"{name}={value}" for name, value in settings if name not in varied)
+        return " ".join((self.system_name, *chosen))
 
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if an option is wrong."""

@@ -39,20 +39,11 @@ def sentence(summary: Summary) -> str:
     said = f"Nothing wrong was found in {done}"
     if known:
         said = f"Nothing new was found in {done}; {known:,} of them failed in a known way"
-    if summary.missed:
-        said += f", but no {summary.missed[0]} run was made"
-    elif summary.canary is not None and not summary.canary.caught:
-        said += ", but the self-test failed"
-    elif summary.is_faultless and not summary.too_many_no_effect:
-        said += ", but no live run with faults was judged"
-    if summary.coverage and (few := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]):
-        many = (
-            ", which is too many"
-            if summary.too_many_tolerated or summary.too_many_no_effect
-            else ""
-        )
-        return f"{said}; {few:,} of them proved nothing{many}."
-    return f"{said}{_without_effect(summary)}."
+    if summary.doubts:  # The warnings have the details, which may quote the user's own words.
+        return f"{said}, but {summary.doubts[0].detail.partition(': ')[0]}."
+    if few := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
+        said += f"; {few:,} of them proved nothing"
+    return f"{said}."
 
 
 def tested(summary: Summary) -> dict[str, str]:
@@ -110,7 +101,7 @@ def repetitions(group: FailureGroup) -> str:
 
 def known_failure(known: KnownSummary) -> str:
     """Return the signature of a known failure, and the conditions under which it is accepted."""
-    return known.finding + (f" if {known.conditions}" if known.conditions else "")
+    return known.signature + (f" if {known.conditions}" if known.conditions else "")
 
 
 def sightings(known: KnownSummary) -> str:
@@ -119,14 +110,16 @@ def sightings(known: KnownSummary) -> str:
 
 
 def warnings(summary: Summary) -> list[str]:
-    """Warn of each known failure without a signature, and of faults that no failover followed."""
-    vain = summary.impact.deposing - summary.impact.failed_over
-    return [f"warning: {without_failover(vain)}"] * bool(vain) + [
-        f"warning: the known failure {known.finding!r} has no signature, so it may hide other bugs"
-        + "".join(f"; it matched signature = {name!r}" for name in known.matched)
-        for known in summary.known
-        if known.matched is not None
+    """Return the warnings that the console, the Markdown, the page and the JUnit file all show."""
+    lines = [doubt.detail for doubt in summary.doubts]
+    if summary.impact.failovers and (vain := summary.impact.deposing - summary.impact.failed_over):
+        lines.append(without_failover(vain))
+    lines += [
+        f"dropped {value}, since the system does not start: {why}"
+        for coverage in summary.coverage
+        for value, why in coverage.dropped.items()
     ]
+    return [f"warning: {line}" for line in lines]
 
 
 def where_to_list(summary: Summary) -> str:
@@ -156,15 +149,3 @@ def ending(summary: Summary) -> str:
 
 def _in_runs(runs: Mapping[str, int]) -> str:
     return ", ".join(f"{name} ({format_count(count, 'run')})" for name, count in runs.items())
-
-
-def _without_effect(summary: Summary) -> str:
-    """Return the end of a sentence that says in how many runs no fault took effect, if in any."""
-    if not (count := summary.counts.get(NO_EFFECT)):
-        return ""
-    share = f"{summary.no_effect_percent:g}%"
-    if summary.too_many_no_effect:
-        judged = f"more than the {share} of {summary.too_many_no_effect[0]} runs that are allowed"
-    else:
-        judged = f"within the {share} that are allowed"
-    return f"; no fault took effect in {format_count(count, 'run')}, which is {judged}"

@@ -7,8 +7,10 @@ record counts; stored runs that no record refers to are deleted later.
 from __future__ import annotations
 
 import math
+import signal
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -33,6 +35,8 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, simulator_of
 from hearsay.campaign.task import Task
+from hearsay.checker.causes import RULES, Cause, Tolerance
+from hearsay.checker.liveness import has_recovered
 from hearsay.checker.verdict import Inconclusive, Invalid, combine, signatures
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.errors import HistoryError
@@ -46,8 +50,17 @@ from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomalies, sentence
 from hearsay.runs.workers import Pool
 from hearsay.shrinking.reproduction import describe_size
+from hearsay.system_under_test.definition import recovery_timeout_s
 
 CANARY_RUNS_MAX: Final = 50
+OVERTIME_MAX_S: Final = 120.0
+"""A run may outlast the budget by its system's recovery time-out, but by no more than this.
+
+Any sooner, nobody could tell a slow system from one that is stuck.
+"""
+_ENDING_S: Final = 30.0
+"""A run is interrupted this long before its worker is killed, so that it can still be checked."""
+_FOR_LACK_OF_ANSWERS: Final = (Cause.NOT_SERVING, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS)
 _ABOUT_THE_RUN: Final = ("answers", "faults", "vacuity")
 """These checkers judge whether a run proves anything, and not whether the system is correct."""
 
@@ -65,7 +78,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
     try:
         match item:
             case Run(task=task):
-                return _ran(place, task, clock)
+                return _ran(place, task, _do(place, task, item.seconds), clock)
             case RunAgain(task=task):
                 return _ran_again(item, _do(place, task), clock)
             case Shrink():
@@ -134,17 +147,23 @@ def _crash(error: Exception) -> str:
 
 class _Unattended(RunWatcher):
     def judged(self, run: JudgedRun) -> None:
-        if run.incomplete is not None:
+        if run.incomplete is not None and run.exit_code is ExitCode.BAD_INPUT:
             raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
 
 
-def _do(place: WorkerSettings, task: Task) -> JudgedRun:
+def _do(place: WorkerSettings, task: Task, seconds_left: float | None = None) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
-        store = _store(place)
-        done = make_run(
-            store, task.options(), _Unattended(), check_seconds=seconds, campaign=place.campaign
-        )
+        store, options = _store(place), task.options()
+        limit_s = max(place.budget.task_seconds - _ENDING_S, place.budget.task_seconds / 2)
+        if seconds_left is not None:
+            planned_s = task.expected_seconds + (options.failover_time_s or 0)
+            overtime_s = min(recovery_timeout_s(task.system()), OVERTIME_MAX_S)
+            limit_s = min(limit_s, max(seconds_left, planned_s) + overtime_s)
+        with _interrupting_after(limit_s):
+            done = make_run(
+                store, options, _Unattended(), check_seconds=seconds, campaign=place.campaign
+            )
         if done and not keep and done.directory is not None:
             store.forget(done.directory)
             return replace(done, directory=None, report=None)
@@ -154,24 +173,48 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
     )
 
 
-def _word(done: JudgedRun) -> str:
-    """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
-    if done.no_fault_took_effect:
-        return NO_EFFECT
-    return "environment" if done.exit_code is ExitCode.ENVIRONMENT else done.word
+@contextmanager
+def _interrupting_after(seconds: float) -> Iterator[None]:
+    """Interrupt the live run in this context as Ctrl-C does; it then heals, ends and is checked."""
+    # A run handles SIGINT only once its nodes have started, so the signal is repeated.
+    on_interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    on_alarm = signal.signal(signal.SIGALRM, lambda *_: signal.raise_signal(signal.SIGINT))
+    timer = signal.setitimer(signal.ITIMER_REAL, seconds, 1)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, *timer)
+        signal.signal(signal.SIGALRM, on_alarm)
+        signal.signal(signal.SIGINT, on_interrupt)
+
+
+def verdict_in_campaign(done: JudgedRun, task: Task) -> str:
+    """Return the word by which a campaign counts a run, according to ``RULES``."""
+    if not isinstance(overall := done.overall, Inconclusive):
+        return done.word
+    is_random = task.is_random or (task.is_extra and not task.live)  # A seed chooses a whole world.
+    rule = RULES[overall.cause]
+    match rule.tolerance:
+        case Tolerance.IN_ANY_RUN:
+            return NO_EFFECT if overall.cause is Cause.NO_EFFECT else TOLERATED
+        case Tolerance.IN_RANDOM_RUNS if is_random and done.faults:
+            return TOLERATED
+        case Tolerance.IN_RANDOM_RUNS | Tolerance.NEVER:
+            return "environment" if rule.exit_code is ExitCode.ENVIRONMENT else done.word
+        case _:
+            assert_never(rule.tolerance)
 
 
 def _cause(done: JudgedRun) -> str:
     return done.overall.cause.value if isinstance(done.overall, Inconclusive) else ""
 
 
-def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
-    done = _do(place, task)
+def _ran(place: WorkerSettings, task: Task, done: JudgedRun, clock: RunClock) -> Ran:
     decided = {name: it for name, it in done.verdicts.items() if not isinstance(it, Inconclusive)}
     ran = Ran(
         task=task.number,
-        verdict=_word(done),
-        sentence=done.sentence,
+        verdict=verdict_in_campaign(done, task),
+        sentence=done.sentence + (f" ({done.incomplete.reason})" if done.incomplete else ""),
         cause=_cause(done),
         found=(),
         faults=done.faults,
@@ -183,41 +226,31 @@ def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
         invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
     )
     if ran.verdict == "invalid":
-        ran = with_findings(ran, done, place.known)
-    is_drawn = task.is_random or (task.is_extra and not task.live)  # A seed chooses a whole world.
-    if ran.verdict == "inconclusive" and is_drawn and ran.faults:
-        ran = structs.replace(ran, verdict=TOLERATED)
+        ran = with_findings(ran, task, done, place.known)
     if ran.verdict == NO_EFFECT and done.directory and place.keep != "all":
         _store(place).forget(done.directory)
         ran = structs.replace(ran, run="")
     return ran
 
 
-def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) -> Ran:
+def with_findings(ran: Ran, task: Task, done: JudgedRun, entries: Sequence[KnownFailure]) -> Ran:
     """Add what is new in an invalid run to its record.
 
-    If nothing is, the run becomes ``KNOWN``, unless some check could not decide.
+    If nothing is, the run becomes ``KNOWN``, unless a check could not decide, for a cause that is
+    neither tolerated nor a consequence of the known failure.
     """
-    matches = [
-        (number, signature)
+    matches = {
+        number: entry.signature
         for number, entry in enumerate(entries)
-        for signature in done.signatures
-        if entry.names(signature) and entry.applies_to(done.options, done.faults)
-    ]
-    excused = tuple(dict.fromkeys(signature for _, signature in matches))
-    ran = structs.replace(ran, known=tuple(dict(matches)), excused=excused)
-    if not (new := without(done.verdicts, ran.excused)):
-        undecided = {
-            name: verdict
-            for name, one in done.verdicts.items()
-            if isinstance(
-                verdict := one.undecided if isinstance(one, Invalid) else one, Inconclusive
-            )
-        }
-        if not undecided:
+        if entry.signature in done.signatures and entry.applies_to(done.options, done.faults)
+    }
+    ran = structs.replace(ran, known=tuple(matches))
+    if not (new := without(done.verdicts, matches.values())):
+        rest = replace(done, verdicts=dict(_undecided(done)))
+        verdict = verdict_in_campaign(rest, task)
+        if not rest.verdicts or verdict in (NO_EFFECT, TOLERATED):
             return structs.replace(ran, verdict=KNOWN)
-        rest = replace(done, verdicts=undecided)
-        return structs.replace(ran, verdict=_word(rest), sentence=rest.sentence, cause=_cause(rest))
+        return structs.replace(ran, verdict=verdict, sentence=rest.sentence, cause=_cause(rest))
     lines = failure_lines(new, done.history, "see the report")
     return structs.replace(
         ran,
@@ -227,11 +260,20 @@ def with_findings(ran: Ran, done: JudgedRun, entries: Sequence[KnownFailure]) ->
     )
 
 
-def _effective(done: JudgedRun) -> tuple[str, ...]:
-    """Return the kinds of the faults that took effect, or that may have broken the run.
+def _undecided(done: JudgedRun) -> Iterator[tuple[str, Inconclusive]]:
+    """Yield the checks of an invalid run that could not decide, unless its failure is why."""
+    liveness = done.verdicts.get("liveness")
+    is_down = isinstance(liveness, Invalid) and not has_recovered(done.events)
+    for name, verdict in done.verdicts.items():
+        doubt = verdict.undecided if isinstance(verdict, Invalid) else verdict
+        if isinstance(doubt, Inconclusive):
+            follows = is_down and verdict is not liveness and doubt.cause in _FOR_LACK_OF_ANSWERS
+            if not follows:
+                yield name, doubt
 
-    A fault proves its effect when it is undone, which fails if its node does not come back.
-    """
+
+def _effective(done: JudgedRun) -> tuple[str, ...]:
+    """Return the kinds of the faults that took effect, or that may have broken the run."""
     effects = {it.fault: it.effect for it in done.events if isinstance(it, FaultEnded)}
     began = (it for it in done.events if isinstance(it, FaultBegan))
     counted = (True, None) if done.anomalies else (True,)
@@ -242,7 +284,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
     return RanAgain(
         task=item.task.number,
         attempt=item.attempt,
-        verdict=_word(done),
+        verdict=verdict_in_campaign(done, item.task),
         found=done.signatures,
         run=_name(done.directory),
         seconds=_seconds(clock),

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from rich.console import Console
 
 from hearsay.base.errors import ExitCode
+from hearsay.checker.outages import describe_longest
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.stats import stats
+from hearsay.checker.stats import outages_by_service, stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
@@ -54,8 +55,10 @@ def _statistics_lines(run: JudgedRun) -> list[str]:
     """Return the counts of operations and faults, the longest outage, and what faults did."""
     measured = stats(run.history)
     counts = measured.counts
-    outage = max((window.length for window in measured.unavailable), default=0)
-    unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
+    apart = outages_by_service(run.history)
+    outages = (measured.unavailable, apart["reads"], apart["changes"])
+    longest = (max((window.length for window in windows), default=0) for windows in outages)
+    unanswered = describe_longest("outage", *longest)
     faults = format_count(len(run.history.effective_faults), "fault")
     said = (
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"

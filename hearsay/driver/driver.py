@@ -14,13 +14,13 @@ Laws:
     client at the same node.  Every client opened is closed.
 4.  A call that has not returned after ``operation_timeout`` is indeterminate, and
     what it returns later is ignored.
-5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
-    the calls in flight end, ``HealCluster`` is done, connectivity is probed, some call
-    succeeds, the cluster settles, the final reads are made at every node, the cluster settles
-    again.  ``recovery_max`` limits the time from healing to that first success.  Final reads are
-    started for at most ``final_max``, and may then finish or time out.  Settling takes at most
-    ``settle_max``; if that was not enough before the final reads, it is not granted again.
-    With a ``quiet`` period, that much time passes without any call instead of a call succeeding.
+5.  The main phase ends at ``time_limit``, unless a fault awaits a failover (``failover_max``).
+    Then, in this order: the calls in flight end, ``HealCluster`` is done, connectivity is probed,
+    the system serves again (see ``Recovery``), the cluster settles, the final reads are made at
+    every node, the cluster settles again.  ``recovery_max`` limits the time from healing to the
+    final reads; the second settling gets it anew if the first has succeeded.  Final reads are
+    started for at most ``final_max``, and may then finish or time out.  A ``quiet`` period without
+    any call comes before the first settling; then only what was failing must serve again.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
@@ -44,7 +44,7 @@ from __future__ import annotations
 import heapq
 import random
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final, assert_never
@@ -72,6 +72,7 @@ from hearsay.driver.fault_times import FaultTime, FaultTimes
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.pacing import Pacer, Reactions
+from hearsay.driver.recovery import Duty, Recovery
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
     Completed,
@@ -90,6 +91,7 @@ from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.trigger import Occurrence
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
+    Calls,
     Completion,
     Context,
     Exhausted,
@@ -102,6 +104,9 @@ from hearsay.workloads.generators.base import (
 
 RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""
+
+PROBE_INTERVAL: Final = Nanos(1_000_000)
+"""Time from a call that succeeds after healing to the next one, if another is needed."""
 
 ANSWER_MARGIN: Final = Nanos(12_000_000_000)
 """Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree.
@@ -121,7 +126,7 @@ class Phase(Enum):
     DRAINING = "waiting for the calls in flight"
     HEALING = "healing"
     PROBING = "probing connectivity"
-    RECOVERING = "waiting for a call to succeed"
+    RECOVERING = "waiting for the system to serve"
     QUIET = "quiet period"
     CATCHING_UP = "waiting for the nodes to catch up"
     FINAL = "final reads"
@@ -152,13 +157,20 @@ class Driver:
         self._generator = generator
         self._final_generator = final_generator
         self._faults = faults
-        self._reactions = Reactions([f"n{number}" for number in range(options.nodes_count)])
+        nodes = [f"n{number}" for number in range(options.nodes_count)]
+        self._reactions = Reactions(nodes, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
-        if any(fault.waits or fault.holds for fault in faults):
-            limit, patience = options.time_limit, options.reaction_max
-            self._pacer = Pacer(faults, self._reactions, limit=limit, patience=patience)
+        if options.keeps_durations or any(fault.waits or fault.holds for fault in faults):
+            self._pacer = Pacer(faults, self._reactions, options)
         self._times = FaultTimes(() if self._pacer else faults)
-        self._is_bereaved = False
+        self._recovery = Recovery(options.operation_timeout)
+        self._recover_by = FOREVER
+        self._read_probes: Generator = Calls(())
+        """The final generator, whose first call tests for recovery; it is never advanced."""
+        self._probing: set[ProcessId] = set()
+        """The processes whose call in flight comes from there, and not from the workload."""
+        self._has_read = False
+        self._dead_node_timeout: Nanos | None = None
         self._pending: Inject | Undo | Hurry | None = None
         """The step of the nemesis that is under way; ``Hurry`` stands for a hurried ``Undo``."""
         self._pending_ends = Nanos(0)
@@ -169,7 +181,6 @@ class Driver:
         self._ask_at = FOREVER
         self._exhausted = False
         self._last_reads_from: Nanos | None = None
-        self._recovered = False
         self._step_done = False
         self._problem: str | None = None
         self._unconnected: str | None = None
@@ -216,27 +227,22 @@ class Driver:
 
     # --- inputs ------------------------------------------------------------------
 
-    def extend_limits(self, least: Nanos) -> None:
-        """Raise ``recovery_max`` and ``settle_max`` to ``least``, for a system that is slow."""
-        self._options = replace(
-            self._options,
-            recovery_max=max(self._options.recovery_max, least),
-            settle_max=max(self._options.settle_max, least),
-        )
+    def extend_recovery(self, least: Nanos) -> None:
+        """Raise ``recovery_max`` to ``least``, for a system that was slow to start."""
+        self._options = replace(self._options, recovery_max=max(self._options.recovery_max, least))
 
-    def give_up_on_dead(self, patience: Nanos, now: Nanos) -> None:
-        """Wait at most ``patience`` for each step after healing: a node has died for good."""
+    def shorten_recovery(self, timeout: Nanos, now: Nanos) -> None:
+        """Wait at most ``timeout`` for calls to succeed after healing: a node is dead for good."""
         self._advance(now)
-        if self._phase in (Phase.PROBING, Phase.RECOVERING) and not self._is_bereaved:
-            self._is_bereaved = True
-            self._options = replace(self._options, settle_max=patience)
-            self._phase_over = min(self._phase_over, Nanos(now + patience))
+        if self._phase in (Phase.PROBING, Phase.RECOVERING) and self._dead_node_timeout is None:
+            self._dead_node_timeout = timeout
+            self._phase_over = min(self._phase_over, Nanos(now + timeout))
 
     def end_paced_faults(self, now: Nanos) -> None:
         """End the main phase of a paced run, since too many nodes have died to make progress."""
         self._advance(now)
         if self._phase is Phase.MAIN and self._pacer is not None:
-            self._phase_over = min(self._phase_over, now)
+            self._exhausted = True
 
     def start(self, now: Nanos, *, is_live: bool = False) -> tuple[Effect, ...]:
         """Open the clients.  Call this once, before anything else.
@@ -285,6 +291,7 @@ class Driver:
         """Record that a fault has begun, and what it does to which nodes."""
         fault, now = began.fault, began.time
         self._on_fault_reported(now)
+        self._recovery.record_fault(self._op)
         self._reactions.active[fault] = began
         self._reactions.restart(now - self._start, self._op)
         if not self._faults[fault].holds:
@@ -307,7 +314,7 @@ class Driver:
     def record_leader(self, leader: str, now: Nanos) -> None:
         """Record which node leads; "" if none does.  Without this, only answers pace the faults."""
         self._advance(now)
-        self._reactions.led_by(leader, self._op)
+        self._reactions.led_by(leader, self._op, now)
 
     def notice(self, event: Occurrence, now: Nanos) -> bool:
         """Show the triggers an event; return whether one has fired, which calls for a ``poll``."""
@@ -328,11 +335,23 @@ class Driver:
         self._fault_ended(fault, evidence, effect)
         return self._taken()
 
-    def record_healing(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Record that healing has ended all active faults; ``evidence`` says what was done."""
+    def record_starting(self, nodes: Collection[str], now: Nanos) -> tuple[Effect, ...]:
+        """Record which nodes are still starting, although no fault holds them down any more."""
+        self._advance(now)
+        text = f"still starting: {', '.join(nodes)}" if nodes else "no node is starting any more"
+        self._journal(Note(time=now, text=text, topic="starting", nodes=tuple(nodes)))
+        return self._taken()
+
+    def record_healing(
+        self, evidence: str, now: Nanos, effective: Collection[int] = ()
+    ) -> tuple[Effect, ...]:
+        """Record that healing has ended all active faults; ``evidence`` says what was done.
+
+        ``effective`` has those of them that are known to have taken effect.
+        """
         self._advance(now)
         for fault in sorted(self._reactions.active):
-            self._fault_ended(fault, evidence)
+            self._fault_ended(fault, evidence, True if fault in effective else None)
         self._step_done |= self._phase is Phase.HEALING
         return self._taken()
 
@@ -365,6 +384,8 @@ class Driver:
                     detail=detail,
                     waits=waits,
                     last_reads_from=self._last_reads_from,
+                    timeout_ns=0 if settled else self._options.recovery_max,
+                    leader=self._reactions.leader or None,
                     excuse=excuse,
                 )
             )
@@ -411,7 +432,7 @@ class Driver:
             return Nanos(min(time + duration, FOREVER))
 
         self._start, self._phase_over = later(self._start), later(self._phase_over)
-        self._pending_ends = later(self._pending_ends)
+        self._pending_ends, self._recover_by = later(self._pending_ends), later(self._recover_by)
         self._undo_due = [(later(time), fault) for time, fault in self._undo_due]
         waiting, self._in_flight = self._in_flight, CallsInFlight()
         for process, it in waiting.items():
@@ -447,7 +468,8 @@ class Driver:
                 if over and not self._step_done:
                     self._note("healing was not confirmed in time")
                 if over or self._step_done:
-                    self._enter(Phase.PROBING, self._phase_over)
+                    self._recover_by = Nanos(self._now + self._options.recovery_max)
+                    self._enter(Phase.PROBING, self._recover_by)
                     self._ask_at = self._now
             case Phase.ENDING:
                 if not self._in_flight:
@@ -460,20 +482,16 @@ class Driver:
                 self._run_probing(over)
             case Phase.QUIET:
                 if over:
-                    self._await_settled(Phase.CATCHING_UP, self._options.settle_max)
+                    self._await_settled(Phase.CATCHING_UP, self._recover_by - self._now)
             case Phase.RECOVERING:
-                if not (over or self._recovered):
-                    self._try_one_call()
-                if over or self._exhausted or self._recovered:
-                    self._note("recovered" if self._recovered else "no call succeeded")
-                    self._await_settled(Phase.CATCHING_UP, self._options.settle_max)
+                self._run_recovering(over)
             case Phase.CATCHING_UP:
                 if (over or self._step_done) and not self._in_flight:
                     self._last_reads_from = self._now
-                    options, is_vain = self._options, self._is_bereaved and not self._recovered
-                    duration = options.settle_max if is_vain else options.final_max
+                    shortened = None if self._has_read else self._dead_node_timeout
+                    duration = shortened or self._options.final_max
                     self._enter(Phase.FINAL, Nanos(self._now + duration))
-                    self._begin_final_generator()
+                    self._generator = self._new_final_generator()
             case Phase.FINAL:
                 self._run_final(over)
             case Phase.SETTLING:
@@ -485,10 +503,10 @@ class Driver:
                 raise AssertionError(self._phase)
 
     def _run_main(self, over: bool) -> None:
-        if not over and self._problem is None:
+        if (not over or self._is_prolonged()) and self._problem is None:
             self._undo_and_inject()
             self._invoke_what_is_due()
-        if over or self._exhausted or self._problem is not None:
+        if (over and not self._is_prolonged()) or self._exhausted or self._problem is not None:
             for fault in self._reactions.active:
                 self._stop_holding(fault)
             for fault, why in self._times.rest(self._now - self._start):
@@ -496,16 +514,36 @@ class Driver:
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}", self._main_topic)
             self._enter(Phase.DRAINING, FOREVER)
 
+    def _is_prolonged(self) -> bool:
+        return self._pacer is not None and self._pacer.prolongs_run
+
     def _run_probing(self, over: bool) -> None:
         if not (over or self._step_done):
             if self._now >= self._ask_at:
                 self._ask_at = FOREVER
                 self._effects.append(ProbeConnectivity())
-        elif self._options.quiet:
-            self._enter(Phase.QUIET, Nanos(self._now + self._options.quiet))
         else:
             self._enter(Phase.RECOVERING, self._phase_over)
-            self._begin_final_generator()
+            self._recovery.begin(self._op, self._now, only_failing=bool(self._options.quiet))
+            self._read_probes = self._new_final_generator()
+
+    def _run_recovering(self, over: bool) -> None:
+        awaited = self._recovery.awaited(self._now)
+        if awaited and not over and self._now >= self._ask_at:
+            self._ask_at = Nanos(self._now + RETRY_INTERVAL)
+            self._probe(awaited)
+        may_learn_more = (awaited and not self._exhausted) or self._in_flight
+        if may_learn_more and not over and not self._recovery.is_proven:
+            return
+        timeout_ns = self._options.recovery_max if self._now >= self._recover_by else 0
+        for event in self._recovery.stuck(self._now, timeout_ns):
+            self._journal(event)
+        if self._recovery.is_proven and not over:
+            self._note("recovered")
+        if self._options.quiet:
+            self._enter(Phase.QUIET, Nanos(self._now + self._options.quiet))
+        else:
+            self._await_settled(Phase.CATCHING_UP, self._recover_by - self._now)
 
     def _run_final(self, over: bool) -> None:
         options = self._options
@@ -514,18 +552,18 @@ class Driver:
         if self._in_flight or not (over or self._exhausted):
             return
         if over or self._first_node + options.concurrency >= options.nodes_count:
-            self._await_settled(Phase.SETTLING, options.settle_max if self._caught_up else 0)
+            self._await_settled(Phase.SETTLING, options.recovery_max if self._caught_up else 0)
             return
         # There are fewer workers than nodes, so they move on and read everything once more.
         self._first_node += options.concurrency
         for _ in range(options.concurrency):
             self._replace(self._free.popleft())
         self._exhausted = False
-        self._begin_final_generator()
+        self._generator = self._new_final_generator()
         self._run_final(over)
 
     def _await_settled(self, phase: Phase, duration: int) -> None:
-        until = Nanos(self._now + duration)
+        until = Nanos(self._now + max(0, duration))
         self._enter(phase, Nanos(until + ANSWER_MARGIN))
         self._effects.append(AwaitSettled(until))
 
@@ -535,7 +573,8 @@ class Driver:
         self._ask_at = FOREVER
         self._step_done = self._exhausted = False
         if self._problem is None:
-            self._note(phase.value, self._main_topic if phase is Phase.MAIN else "")
+            topics: dict[Phase, Topic] = {Phase.MAIN: self._main_topic, Phase.HEALING: "healing"}
+            self._note(phase.value, topics.get(phase, ""))
 
     def _blame(self, generator: str, error: Exception) -> None:
         if isinstance(error, UserCodeFailed):
@@ -624,7 +663,8 @@ class Driver:
         self._reactions.restart(self._now - self._start, self._op)
         ended = FaultEnded(time=self._now, fault=fault, evidence=evidence, effect=effect)
         successor = self._reactions.successors.get(fault, UNSET)
-        self._journal(structs.replace(ended, successor=successor))
+        failover_ns = self._reactions.failovers_ns.get(fault, UNSET)
+        self._journal(structs.replace(ended, successor=successor, failover_ns=failover_ns))
 
     def _miss(self, fault: int, why: str) -> None:
         self._journal(Note(time=self._now, text=why, fault=fault))
@@ -634,7 +674,7 @@ class Driver:
     def _invoke_what_is_due(self) -> None:
         self._ask_at = FOREVER
         while self._free:
-            step, self._generator = self._ask()
+            step, self._generator = self._ask(self._generator, self._free)
             match step:
                 case Invoke():
                     self._dispatch(step)
@@ -647,43 +687,54 @@ class Driver:
                 case _:
                     assert_never(step)
 
-    def _try_one_call(self) -> None:
-        """Test for recovery by sending one of the final reads, at most once per ``RETRY_INTERVAL``.
-
-        The generator is not advanced, so the final phase makes this read again.
-        """
-        if self._now < self._ask_at:
+    def _probe(self, awaited: Collection[Duty]) -> None:
+        """Test for recovery with the first of the final reads, or the workload's next call."""
+        awaits_service = "reads" in awaited or "changes" in awaited
+        free = [it for it in self._free if awaits_service or self._contact(it) in awaited]
+        if not free:
             return
-        self._ask_at = Nanos(self._now + RETRY_INTERVAL)
-        if self._free:
-            step, _ = self._ask()
+        # Reads go first, since changes would overwrite the evidence of a loss.  But some systems
+        # serve reads only after a change, so in the end the two take turns.
+        is_late = self._recover_by - self._now < self._options.recovery_max // 2
+        awaits_read = "reads" in awaited and not self._has_read
+        reads_first = awaits_read and not (is_late and self._op % 2)
+        read, _ = self._ask(self._read_probes, free)
+        if not isinstance(read, Invoke) or (awaits_service and not reads_first):
+            step, self._generator = self._ask(self._generator, free)
             if isinstance(step, Invoke):
                 self._dispatch(step)
-            self._exhausted = isinstance(step, Exhausted)
+            if not isinstance(step, Exhausted):
+                return
+        if isinstance(read, Invoke) and (awaits_read or any(type(it) is int for it in awaited)):
+            self._probing.add(read.process)
+            self._dispatch(read)
+        else:
+            self._exhausted = True
 
-    def _begin_final_generator(self) -> None:
+    def _new_final_generator(self) -> Generator:
         self._ask_at = self._now
         try:
-            self._generator = self._final_generator(tuple(self._calls))
+            return self._final_generator(tuple(self._calls))
         except Exception as error:  # noqa: BLE001  # As in _ask.
             self._blame("the final generator", error)
+            return Calls(())
 
-    def _ask(self) -> tuple[Step, Generator]:
+    def _ask(self, generator: Generator, free: Sequence[ProcessId]) -> tuple[Step, Generator]:
         try:
             options = self._options
             context = Context(
                 self._now,
-                tuple(self._free),
+                tuple(free),
                 options.concurrency,
                 options.nodes_count,
                 self._first_node,
             )
-            step, after = self._generator.next(context)
+            step, after = generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:
                 raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
             self._blame("the generator", error)
-            return EXHAUSTED, self._generator
+            return EXHAUSTED, generator
         return step, after
 
     def _dispatch(self, invoke: Invoke) -> None:
@@ -708,9 +759,15 @@ class Driver:
             self._replace(process)
         else:
             self._free.append(process)
+        self._recovery.record_call(waiting, self._contact(process), outcome, self._now)
         if isinstance(outcome, Ok):
-            self._recovered |= self._phase is Phase.RECOVERING
             self._reactions.succeeded(waiting.op, self._now - self._start)
+            if self._phase is Phase.RECOVERING:
+                self._ask_at = min(self._ask_at, Nanos(self._now + PROBE_INTERVAL))
+        if process in self._probing:
+            self._probing.remove(process)
+            self._has_read |= isinstance(outcome, Ok)
+            return
         try:
             completion = Completion(self._now, process, waiting.call, outcome)
             self._generator = self._generator.update(completion)
@@ -730,10 +787,12 @@ class Driver:
         self._open(ProcessId(process + self._options.concurrency))
 
     def _open(self, process: ProcessId) -> None:
-        worker = process % self._options.concurrency
-        node = (self._first_node + worker) % self._options.nodes_count
-        self._effects.append(OpenClient(process, node))
+        self._effects.append(OpenClient(process, self._contact(process)))
         self._free.append(process)
+
+    def _contact(self, process: ProcessId) -> int:
+        worker = process % self._options.concurrency
+        return (self._first_node + worker) % self._options.nodes_count
 
     def _overdue(self) -> Indeterminate:
         return Indeterminate(f"no answer in {self._options.operation_timeout / 1e9:g} s")

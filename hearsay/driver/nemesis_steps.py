@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from dataclasses import replace
 from typing import Final, TypeAlias, assert_never
 
 from hearsay.base.names import Nanos
@@ -17,7 +18,7 @@ from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
-from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
+from hearsay.system_under_test.processes.errors import LiveError, OutOfControl, ProcessFailed
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 
@@ -76,8 +77,9 @@ class NemesisSteps:
                         for number in tuple(self._injected):  # One by one, to learn what each did.
                             await self._undo(number)
                 evidence = await self._heal()
+                effective = [number for number, it in self._injected.items() if it.effect]
                 self._injected.clear()
-                self._obey(self._driver.record_healing(evidence, self._now()))
+                self._obey(self._driver.record_healing(evidence, self._now(), effective))
             case _:
                 assert_never(step)
 
@@ -120,6 +122,8 @@ class NemesisSteps:
         except OutOfControl:
             raise
         except _MISSES as error:
+            if isinstance(error, ProcessFailed):  # The fault had ended a node that does not return.
+                self._injected[number] = replace(self._injected[number], effect=True)
             self._obey(
                 self._driver.record_note(
                     f"undoing fault {number} failed: {_format_error(error)}", self._now()

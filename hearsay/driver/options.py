@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.names import SECOND, Nanos
+from hearsay.system_under_test.system import System
 
-PATIENCE: Final = Nanos(20_000_000_000)
-"""The default for the limits ``recovery_max``, ``final_max`` and ``settle_max`` of a run."""
+RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
+FINAL_MAX: Final = Nanos(20 * SECOND)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,24 +22,28 @@ class DriverOptions:
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
-        recovery_max: Limit from the beginning of healing to the first successful call.
-        quiet: If not 0, the pause after healing that replaces the wait for a successful call.
+        recovery_max: Limit from healing until the system serves, and all nodes agree.
+        quiet: If not 0, the pause without calls before the final reads.
         final_max: Limit for the final reads.
-        settle_max: Limit for waiting until all nodes agree.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
         reaction_max: A paced fault waits at least this long for the system's reaction.
+        failover_max: If not 0, it may wait this long for a failover, even beyond ``time_limit``.
+        awaits_failover: False if the system has no automatic failover.
+        keeps_durations: True if a fault that begins late must still last as long as planned.
     """
 
     concurrency: int
     nodes_count: int
     time_limit: Nanos
     operation_timeout: Nanos
-    recovery_max: Nanos = PATIENCE
+    recovery_max: Nanos = RECOVERY_MAX
     quiet: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
-    final_max: Nanos = PATIENCE
-    settle_max: Nanos = PATIENCE
+    final_max: Nanos = FINAL_MAX
     reconnect_ops: int = 0
     reaction_max: int = 0
+    failover_max: int = 0
+    awaits_failover: bool = True
+    keeps_durations: bool = False
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self

@@ -12,8 +12,15 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import SECOND
 from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.options import DriverOptions
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.histories.cluster.fault_effects import deposes, is_clear_cut, leaves_no_majority
+from hearsay.histories.cluster.fault_effects import (
+    Effect,
+    deposes,
+    failure_mode,
+    is_clear_cut,
+    leaves_no_majority,
+)
 from hearsay.histories.op import FOREVER
 
 CALLS_MIN: Final = 10
@@ -31,29 +38,39 @@ class Reactions:
         since: When the nemesis last acted.
         slowest: The longest time so far from a fault on the leader to serving again; else 0.
         successors: For each fault under which the leader changed, the new leader.
+        failovers_ns: The time that this took, for each of these faults.
+        failure_modes: Those of these faults.
+        leader: The node that leads; "" if none does, and ``None`` if the system never says.
     """
 
-    def __init__(self, nodes: Sequence[str]) -> None:
+    def __init__(self, nodes: Sequence[str], *, awaits_failover: bool) -> None:
         self.since = self.slowest = 0
         self.successors: dict[int, str] = {}
+        self.failovers_ns: dict[int, int] = {}
+        self.failure_modes = Effect.NOTHING
         self.active: dict[int, FaultBegan] = {}
-        self._nodes = nodes
-        self._leader: str | None = None
+        self._nodes, self._awaits_failover = nodes, awaits_failover
+        self.leader: str | None = None
         self._first_op = self._successes = 0
         self._failing_over = False
 
     @property
     def serves(self) -> bool:
-        return self._successes >= CALLS_MIN and self._leader != ""
+        return self._successes >= CALLS_MIN and self.leader != ""
 
     @property
     def is_hopeless(self) -> bool:
+        if len(self.active) == 1 and self.deposes(*self.active):
+            return False  # In a pair, the standby takes over without a majority.
         return leaves_no_majority(self.active.values(), self._nodes)
+
+    def deposes(self, fault: int) -> bool:
+        return self._awaits_failover and deposes(self.active[fault], self._nodes)
 
     def awaits_failover(self, fault: int) -> bool:
         began = self.active[fault]
-        is_unchanged = self._leader in ("", began.leader) and fault not in self.successors
-        return is_unchanged and deposes(began, self._nodes)
+        is_unchanged = self.leader in ("", began.leader) and fault not in self.successors
+        return is_unchanged and self.deposes(fault)
 
     def restart(self, now: int, next_op: int) -> None:
         self.since, self._first_op, self._successes = now, next_op, 0
@@ -64,11 +81,11 @@ class Reactions:
         if self._failing_over and self.serves:
             self._failing_over, self.slowest = False, max(self.slowest, now - self.since)
 
-    def led_by(self, leader: str, next_op: int) -> None:
-        """Note who leads now; "" if nobody does.  A change counts for the likeliest fault."""
-        old = self._leader
+    def led_by(self, leader: str, next_op: int, time: int) -> None:
+        """Note who leads at the journal's ``time``.  A change counts for the likeliest fault."""
+        old = self.leader
         if leader or old is not None:  # A system that never names a leader is not waited for.
-            self._leader = leader
+            self.leader = leader
         causes = [
             began
             for began in self.active.values()
@@ -77,6 +94,8 @@ class Reactions:
         if leader not in ("", old, *(self.successors.get(it) for it in self.active)) and causes:
             cause = max(causes, key=lambda it: (deposes(it, self._nodes), it.time))
             self.successors[cause.fault] = leader
+            self.failovers_ns[cause.fault] = time - cause.time
+            self.failure_modes |= failure_mode(cause.kind)
             self._first_op, self._successes, self._failing_over = next_op, 0, True
 
 
@@ -90,11 +109,10 @@ class Pacer:
     """Says when the faults of a paced plan begin, and when those that await a reaction end."""
 
     def __init__(
-        self, faults: Sequence[FaultTime], reactions: Reactions, *, limit: int, patience: int = 0
+        self, faults: Sequence[FaultTime], reactions: Reactions, options: DriverOptions
     ) -> None:
-        """No fault begins that would not be over by ``limit``; ``patience`` is the least one."""
-        self._faults, self._reactions = faults, reactions
-        self._limit, self._least_patience = limit, patience
+        """No fault begins that is not expected to be over by ``options.time_limit``."""
+        self._faults, self._reactions, self._options = faults, reactions, options
         ends = [_Step(f.at + f.duration, False, n) for n, f in enumerate(faults) if f.holds]
         self._steps = deque(sorted([*ends, *(_Step(f.at, True, n) for n, f in enumerate(faults))]))
         self._delay = 0
@@ -128,17 +146,31 @@ class Pacer:
             waits = bool(began and began.kind not in self._ignored and not self._has_reacted(fault))
         if not waits or seen.is_hopeless:
             return planned + self._delay
-        return max(planned + self._delay, seen.since + self._patience())
+        return max(planned + self._delay, seen.since + self._wait_max())
 
-    def _patience(self) -> int:
-        seen = self._reactions
+    @property
+    def prolongs_run(self) -> bool:
+        """Return whether the next step ends a fault whose failover may outlast the time limit."""
+        if not (self._options.failover_max and self._steps):
+            return False
+        (_, begins, fault), seen = self._steps[0], self._reactions
+        return not begins and fault in seen.active and seen.deposes(fault)
+
+    def _wait_max(self) -> int:
+        seen, options = self._reactions, self._options
+        ceiling = options.failover_max or PATIENCE_MAX
+        usual = min(ceiling, max(PATIENCE_MIN, 2 * seen.slowest or ceiling))
+        if self.prolongs_run:
+            # A quick failover after a kill says nothing about the one after a partition.
+            is_known = failure_mode(seen.active[self._steps[0].fault].kind) in seen.failure_modes
+            return max(usual if is_known else ceiling, options.reaction_max)
         if not all(map(is_clear_cut, seen.active.values())):
             return PATIENCE_MIN  # An election seldom helps against slow links or a full disk.
-        usual = min(PATIENCE_MAX, max(PATIENCE_MIN, 2 * seen.slowest or PATIENCE_MAX))
-        return max(usual, self._least_patience)
+        return max(usual, options.reaction_max)
 
     def _has_reacted(self, fault: int) -> bool:
         return self._reactions.serves and not self._reactions.awaits_failover(fault)
 
     def _fits(self, fault: FaultTime, now: int) -> bool:
-        return now + max(fault.duration, self._reactions.slowest * fault.holds) <= self._limit
+        expected = max(fault.duration, self._reactions.slowest * fault.holds)
+        return now + expected <= self._options.time_limit

@@ -21,7 +21,7 @@ from hearsay.checker.metrics import AVAILABILITY
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
-from hearsay.driver.options import PATIENCE, DriverOptions
+from hearsay.driver.options import RECOVERY_MAX, DriverOptions
 from hearsay.driver.system_file import load_catalogue
 from hearsay.histories.call import Call
 from hearsay.histories.errors import NotAValue
@@ -54,6 +54,7 @@ from hearsay.workloads.generators.base import (
     Repeat,
     Stagger,
     Step,
+    TimeLimit,
     draws_from,
     once,
 )
@@ -61,6 +62,9 @@ from hearsay.workloads.generators.combinators import Scripted, UntilOk
 
 ALL_AT_ONCE: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
+
+FAULT_MARGIN_S: Final = (Pace().first_ns + Pace().recovery_ns + Pace().tail_ns) / 1e9
+"""The seconds that a run usually has before and after its faults."""
 
 FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 """The default faults for a single node, which has no links to partition."""
@@ -83,6 +87,8 @@ def plan_faults(
             schedule file is wrong.
     """
     catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
+    if options.failover_time_s and (options.schedule or options.fault_time):
+        raise BadOption("--failover-time", "it cannot be combined with --schedule or --fault-time")
     if options.schedule is not None:
         if options.fault_time is not None:
             raise BadOption("--fault-time", "it cannot be combined with --schedule")
@@ -124,14 +130,7 @@ def fixed_pace(options: RunOptions) -> Pace | None:
     """
     usual = Pace()
     if options.fault_time is not None:
-        least, _, most = options.fault_time.partition("..")
-        least_s, most_s = (read_duration("fault-time", it) for it in (least, most or least))
-        if not 0.001 <= least_s <= most_s < math.inf:
-            why = "must be a time, or a range such as 2s..5s, of at least 1 ms"
-            raise BadOption("--fault-time", f"{options.fault_time!r} {why}")
-        least_ns, most_ns = round(least_s * 1e9), round(most_s * 1e9)
-        interval_ns = usual.interval_ns - usual.duration_min_ns + least_ns
-        return Pace(duration_min_ns=least_ns, duration_max_ns=most_ns, interval_ns=interval_ns)
+        return _requested_pace(options, options.fault_time)
     if AVAILABILITY not in options.workload_options:
         return None
     if (least_ns := options.operation_timeout_ms * MS + SECOND) <= usual.duration_min_ns:
@@ -140,6 +139,40 @@ def fixed_pace(options: RunOptions) -> Pace | None:
         duration_min_ns=least_ns,
         duration_max_ns=least_ns + usual.duration_max_ns - usual.duration_min_ns,
         interval_ns=least_ns + usual.recovery_ns,
+    )
+
+
+def read_fault_time(text: str) -> tuple[float, float]:
+    """Return the least and the most seconds of ``--fault-time``; raise ``BadInput`` if wrong."""
+    least, _, most = text.partition("..")
+    least_s, most_s = (read_duration("fault-time", it) for it in (least, most or least))
+    if not 0.001 <= least_s <= most_s < math.inf:
+        why = "must be a time, or a range such as 2s..5s, of at least 1 ms"
+        raise BadOption("--fault-time", f"{text!r} {why}")
+    return least_s, most_s
+
+
+def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
+    least_s, most_s = read_fault_time(fault_time)
+    if options.at_events:
+        why = "it cannot be combined with --at-events, whose faults are cut to fit their events"
+        raise BadOption("--fault-time", why)
+    if options.faults and options.time_s < most_s + 1:
+        raise BadOption(
+            "--fault-time",
+            f"a fault of {most_s:g} s does not fit into a run of {options.time_s:g} s;"
+            f" give --time {math.ceil(most_s + FAULT_MARGIN_S)} or more",
+        )
+    usual, least_ns = Pace(), round(least_s * 1e9)
+    # In a short run, the calm times around the fault give way.
+    share = min(1, max(0, options.time_s - least_s - 0.001) / FAULT_MARGIN_S)
+    return Pace(
+        first_ns=int(usual.first_ns * share),
+        duration_min_ns=least_ns,
+        duration_max_ns=round(most_s * 1e9),
+        recovery_ns=int(usual.recovery_ns * share),
+        interval_ns=usual.interval_ns - usual.duration_min_ns + least_ns,
+        tail_ns=int(usual.tail_ns * share),
     )
 
 
@@ -216,7 +249,7 @@ def driver_of(
     workload: Workload,
     schedule: Schedule,
     *,
-    settle_max: Nanos = PATIENCE,
+    recovery_max: Nanos = RECOVERY_MAX,
     script: Script | None = None,
     first_read: Call | None = None,
     grace_ms: int = 0,
@@ -227,18 +260,22 @@ def driver_of(
     ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
     """
     reads_at_end = script is None or script.final_reads
+    time_limit = Nanos(int(options.time_s * 1e9))
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
             nodes_count=options.nodes,
-            time_limit=Nanos(int(options.time_s * 1e9)),
+            time_limit=time_limit,
             operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
             quiet=Nanos(round(workload.quiet_s * 1e9) if reads_at_end else 0),
-            settle_max=settle_max,
+            recovery_max=recovery_max,
             reconnect_ops=clients_of(options).reconnect_ops,
             reaction_max=round(1.5e9 * (options.stall_max_s or 0)),  # Or no fault would show one.
+            failover_max=round(1e9 * (options.failover_time_s or 0)),
+            awaits_failover=options.automatic_failover,
+            keeps_durations=options.fault_time is not None,
         ),
-        Scripted(script.calls)
+        TimeLimit(time_limit, Scripted(script.calls))
         if script
         else _drawn(options, workload, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),

@@ -88,6 +88,7 @@ def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions
     except MalformedSchedule as error:
         raise BadOption("--system", f"the schedule does not fit: {error}") from error
     options = replace(options, inspector=_inspector_of(system), stall_max_s=system.stall_max_s)
+    options = replace(options, automatic_failover=system.automatic_failover)
     inspector_class(options)  # A mistake in its name must not show only when the run is over.
     return system, with_promise(options, system.promises)
 

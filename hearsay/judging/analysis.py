@@ -7,9 +7,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from msgspec import structs
+
 from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.causes import Cause
+from hearsay.checker.failover import check_failover
 from hearsay.checker.metrics import Metric
 from hearsay.checker.outages import (
     STALLS,
@@ -20,8 +24,8 @@ from hearsay.checker.outages import (
     without_failover,
 )
 from hearsay.checker.raft.life import ClusterLife, cluster_life
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Verdict, combine
-from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
+from hearsay.histories.cluster.event import Event, Note, Opened, without_calls
 from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -122,7 +126,12 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         nodes = [f"n{number}" for number in range(record.options.nodes)]
         stalls = list(stalls_of(journal.events, history, nodes))
         impact = impact_of(besides_calls, history, nodes, stalls)
-        if impact.deposing and not impact.failovers:
+        if not record.options.automatic_failover:
+            impact = structs.replace(impact, attempts=())
+        is_paced = any(isinstance(it, Opened) and it.is_paced for it in besides_calls[:1])
+        if is_paced and (doubt := check_failover(impact.attempts)) is not None:
+            verdicts["failover"] = doubt
+        elif impact.deposing and not impact.failovers:
             warnings.append(without_failover(impact.deposing))
         if record.options.stall_max_s is not None:
             verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
@@ -200,5 +209,5 @@ def despite_stalls(
     for name, verdict in judge(without).items():
         if isinstance(first := verdicts[name], Invalid) and not isinstance(verdict, Invalid):
             why = f"{first.anomalies[0].explanation}; but Hearsay itself did not run for a while"
-            verdicts[name] = Inconclusive(Cause.INCOMPLETE_EVIDENCE, why)
+            verdicts[name] = Inconclusive(Cause.SIDE_EFFECT, why)
     return verdicts

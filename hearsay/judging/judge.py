@@ -14,6 +14,7 @@ from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import implied_by, model_named
 from hearsay.checker.functions import FunctionChecker
 from hearsay.checker.initial_state import check_from_initial_state
@@ -23,7 +24,7 @@ from hearsay.checker.liveness import check_liveness
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker, check_faults
-from hearsay.checker.verdict import Cause, ForeignCall, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import ForeignCall, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Enqueue
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent

@@ -21,19 +21,12 @@ from hearsay.base.kernel_cache import use_kernel_cache
 from hearsay.base.loading import name_of, naming
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Budget, Model
+from hearsay.checker.causes import Cause
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.models.sequences import Text
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import (
-    Cause,
-    Inconclusive,
-    Invalid,
-    Valid,
-    Verdict,
-    combine,
-    leaving_out,
-)
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine, leaving_out
 from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Opened

@@ -6,8 +6,9 @@ from functools import partial
 from pathlib import Path
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.invariants import check_invariants, check_traces
-from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.histories.formats.traces import traces_in
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_trace

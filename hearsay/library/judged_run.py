@@ -13,7 +13,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.metrics import LIMIT_EXCEEDED
 from hearsay.checker.outages import Impact
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
+from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
@@ -66,15 +66,6 @@ class JudgedRun(Judgement):
         """The kinds of the faults that were injected, each once, in alphabetical order."""
         kinds = {event.kind for event in self.events if isinstance(event, FaultBegan)}
         return tuple(sorted(kinds))
-
-    @property
-    def no_fault_took_effect(self) -> bool:
-        """True if the run is inconclusive for one reason only: no fault took effect."""
-        match {name: one for name, one in self.verdicts.items() if not isinstance(one, Valid)}:
-            case {"faults": Inconclusive(cause=Cause.NOTHING_TO_CHECK), **others}:
-                return not others
-            case _:
-                return False
 
     @property
     def exit_code(self) -> ExitCode:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, assert_never
 
@@ -31,11 +31,11 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.histories.call import Call, Ok, Outcome, Txn
-from hearsay.histories.cluster.event import Completed, Event, Note
+from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
-from hearsay.live.system import LiveSystem
+from hearsay.live.system import SURVIVORS_MAX_S, LiveSystem
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supervisor.call import AFTERMATH_NS
 from hearsay.nemesis.trigger import Occurrence
@@ -50,9 +50,8 @@ A step that hangs must not delay the healing of other faults. But a step may hav
 so the limit is longer than a usual start; a slower one goes on by itself.
 """
 
-BEREAVED_PATIENCE: Final = Nanos(4 * SECOND)
-LOST_PATIENCE: Final = Nanos(SECOND // 2)
-"""The time that the others get to recover if a node is dead for good; less if they cannot."""
+LOST_MAX_S: Final = 0.5
+"""The seconds that a system gets to recover if too many of its nodes are dead for good."""
 
 
 class Watcher(Protocol):
@@ -104,6 +103,7 @@ class LiveRun:
         self._problem: str | None = None
         self._interrupts: set[str] = set()
         self._stuck, self._has_warned = 0, False
+        self._starting: Collection[NodeId] = []
         self._diversion: Callable[[], Awaitable[None]] | None = None
 
     async def run(self) -> str | None:
@@ -119,6 +119,7 @@ class LiveRun:
         """
         nemesis = self._task(self._take_steps())
         self._system.nodes.on_death = self._node_died
+        self._system.nodes.on_starting = self._note_starting
         try:
             self._obey(self._driver.start(self._clock.now(), is_live=True))
             phase: Phase | None = None
@@ -134,6 +135,7 @@ class LiveRun:
                     await self._diversion()
         finally:
             self._system.nodes.on_death = None
+            self._system.nodes.on_starting = lambda: None
             nemesis.cancel()
             for client in self._clients.values():
                 client.abandon()
@@ -213,6 +215,8 @@ class LiveRun:
                     if type(event := effect.event) is Completed:
                         event = replace(event, node=self._clients[event.process].asked)
                         events += self._warn_if_stuck(event)
+                    elif type(event) is Stuck:
+                        event = replace(event, excuse=self._system.overload())
                     events.append(event)
                 case Dispatch():
                     calls[effect.process] = effect.call
@@ -308,8 +312,11 @@ class LiveRun:
         now = self._clock.now
         match step:
             case Inject() | Undo() | HealCluster():
+                if isinstance(step, HealCluster):
+                    self._system.polling.lag.record_healing()
                 await self._nemesis.take(step)
                 self._system.nodes.hurry.clear()
+                self._note_starting()
             case ProbeConnectivity():
                 self._allow_for_dead()
                 self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
@@ -325,6 +332,11 @@ class LiveRun:
                 )
             case _:
                 assert_never(step)
+
+    def _note_starting(self) -> None:
+        if (starting := self._system.nodes.starting()) != self._starting:
+            self._starting = starting
+            self._tell(self._driver.record_starting(starting, self._clock.now()))
 
     def _node_died(
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
@@ -342,6 +354,7 @@ class LiveRun:
         """Tell the driver not to wait for nodes that have died, if there are any."""
         if self._system.nodes.dead_for_good():
             is_lost, now = self._system.is_lost(), self._clock.now()
-            self._driver.give_up_on_dead(LOST_PATIENCE if is_lost else BEREAVED_PATIENCE, now)
+            timeout_s = LOST_MAX_S if is_lost else SURVIVORS_MAX_S
+            self._driver.shorten_recovery(Nanos(round(timeout_s * SECOND)), now)
             if is_lost:
                 self._driver.end_paced_faults(now)

@@ -54,6 +54,7 @@ from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.store import RunDirectory, seal
+from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.hosts.isolation import Tell, isolated
 from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.processes.errors import LiveError, SideEffect
@@ -61,9 +62,6 @@ from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
 from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
-
-FIRST_SETTLING_MAX_S: Final = 40.0
-"""The time that a system may take to settle before the run, once all its nodes are ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +113,7 @@ async def run_live(
         options,
         chosen,
         schedule,
+        recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
         first_read=chosen.first_read,
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
@@ -137,7 +136,7 @@ async def run_live(
                 await stopping.enter_async_context(running)
                 await pause(rest_s)
                 await _await_first_settling(options, run, running)
-                driver.extend_limits(Nanos(round(running.nodes.patience_s * 1e9)))
+                driver.extend_recovery(Nanos(round(running.nodes.patience_s * 1e9)))
                 live = LiveRun(
                     driver=driver,
                     system=running,
@@ -168,7 +167,7 @@ async def run_live(
         raise EnvironmentFailure(str(error)) from error
     finally:
         ports.close()
-        if schedule.is_paced:
+        if schedule.is_paced or options.fault_time is not None:
             with suppress(OSError):  # The journal reports a full disk.
                 replace_file(run.schedule, schedules.encode(as_used(schedule, driver)))
     seal(run)
@@ -195,13 +194,14 @@ async def _await_first_settling(options: RunOptions, run: RunDirectory, system: 
         UserCodeFailed: The user's code is wrong.
         EnvironmentFailure: The system did not settle in time.
     """
-    obstacle = (await system.settle(FIRST_SETTLING_MAX_S)).reason
+    timeout_s = recovery_timeout_s(system.guarded.system)
+    obstacle = (await system.settle(timeout_s)).reason
     await system.polling.catch_up()  # The first fault may aim at the leader.
     system.guarded.check()
     if obstacle is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
-            f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
-            f" was tested: {obstacle}; see the logs in {run.nodes}"
+            f"the system did not settle within {timeout_s:g} s of its start (recovery_timeout_s),"
+            f" so nothing was tested: {obstacle}; see the logs in {run.nodes}"
         )
 
 

@@ -17,6 +17,7 @@ from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import all_of, in_background
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
+from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.live.events import EventWatch
 from hearsay.nemesis.clocks.clocks import Clocks
@@ -49,6 +50,9 @@ LOOK_INTERVAL_S: Final = 0.25
 
 STRANDED_MAX_S: Final = 6.0
 """The seconds for which no node of a healed cluster may be ready before it is bootstrapped anew."""
+
+SURVIVORS_MAX_S: Final = 4.0
+"""The seconds that the others get to recover if a node is dead for good."""
 
 PATIENCE_FACTOR: Final = 2
 """A restart or a recovery may always take this many times as long as the first start did."""
@@ -342,7 +346,7 @@ class LiveSystem:
 
     async def settle(self, seconds: float) -> Settling:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
-        over = loop_deadline(seconds)
+        over, is_late_for_survivors = loop_deadline(seconds), loop_deadline(SURVIVORS_MAX_S)
         while True:
             is_untold = is_over = False
             try:
@@ -351,8 +355,12 @@ class LiveSystem:
                 state, is_untold = Settling(reason=str(error)), True
             self.nodes.require_no_early_death()
             await self._report_alarms()
-            if dead := self.nodes.dead_for_good():
-                is_over = state.reason is None or self.is_lost()
+            dead = self.nodes.dead_for_good()
+            if lagging := self._lagging():
+                reasons = (state.reason, *(f"{it.node} {it.reason}" for it in lagging))
+                state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
+            elif dead:
+                is_over = state.reason is None or self.is_lost() or is_late_for_survivors()
                 state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
                 is_untold = False
             if state.reason is None:
@@ -365,6 +373,14 @@ class LiveSystem:
                     self.guarded.blame(state.reason)
                 return state
             await pause(POLL_INTERVAL_S)
+
+    def _lagging(self) -> list[Wait]:
+        """Return the members that are behind, unless a death has left them without a leader."""
+        leader = self.polling.leader()
+        if self.nodes.dead_for_good() and (leader is None or self.is_lost()):
+            return []
+        members = set(self.names).difference(self._absent(), self._operator.removed)
+        return self.polling.lag.lagging(members, leader)
 
     # --- watching --------------------------------------------------------------
 

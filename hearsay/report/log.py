@@ -31,6 +31,7 @@ from hearsay.histories.cluster.event import (
     Opened,
     ProxyPort,
     Settled,
+    Stuck,
     Up,
 )
 from hearsay.histories.cluster.messages import RecordedMessage, read_messages
@@ -124,7 +125,7 @@ def of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
             case LogAlarm(node=node, line=line, pattern=pattern):
                 text = f"alarm: the node's log matches {pattern!r}: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
-            case Settled() | Note():
+            case Stuck() | Settled() | Note():
                 yield LogLine(at=event.time, source="run", who="", text=event.words)
 
 

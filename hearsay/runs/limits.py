@@ -61,6 +61,7 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "concurrency": AllowedRange(1, 1_000),
     "client-processes": AllowedRange(1, 64),
     "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),
+    "failover-time": AllowedRange(0, _DAY_S, " seconds", above=True),
     "rate": AllowedRange(0, 1_000_000, " operations a second", above=True),
     "timeout": AllowedRange(1, _DAY_S * 1_000, " ms"),
     "repeat": AllowedRange(1, 1_000_000),

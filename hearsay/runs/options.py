@@ -81,6 +81,7 @@ class RunOption:
             "faults": str,
             "concurrency": int | str,
             "time_s": float | str,
+            "failover_time_s": float | str,
             "operation_timeout_ms": float | str,
             "workload_options": list[str],
             "settings": list[str],
@@ -194,6 +195,18 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
         ),
     ] = None
+    failover_time_s: Annotated[
+        float | None,
+        RunOption(
+            help="Let a fault on the leader wait this long for a failover, even beyond --time.  "
+            "[default: 12s, within --time; a campaign measures it]",
+            name="failover-time",
+            unit=" s",
+            metavar=DURATION,
+            only_live=True,
+            group=FAULTS,
+        ),
+    ] = None
     schedule: Annotated[
         str | None,
         RunOption(
@@ -302,6 +315,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     """The ``System.inspector`` of the system, so that the run can be judged again without it."""
     stall_max_s: float | None = None
     """The ``System.stall_max_s`` of the system, for the same reason."""
+    automatic_failover: bool = True
+    """The ``System.automatic_failover`` of the system, for the same reason."""
     branches: dict[int, int] = {}
     """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
 

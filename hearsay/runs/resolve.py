@@ -229,6 +229,7 @@ def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
         workload_place=options.workload_place or UNSET,
         options=options.workload_options,
         faults=faults,
+        is_paced=schedule.is_paced or UNSET,
         consistency_model=options.consistency_model or UNSET,
     )
 

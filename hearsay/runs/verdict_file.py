@@ -12,10 +12,10 @@ from msgspec import UNSET, Struct, UnsetType
 from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.files import read_json, replace_file
 from hearsay.checker.anomalies import headline_of
+from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.metrics import NO_METRICS, Metric
 from hearsay.checker.verdict import (
     Anomaly,
-    Cause,
     Inconclusive,
     Invalid,
     InvariantScope,
@@ -181,9 +181,7 @@ def of_verdict(verdict: Verdict) -> ExitCode:
             return ExitCode.VALID
         case Invalid():
             return ExitCode.INVALID
-        case Inconclusive(cause=Cause.CHECKER_CRASHED):
-            return ExitCode.ENVIRONMENT
-        case Inconclusive():
-            return ExitCode.INCONCLUSIVE
+        case Inconclusive(cause=cause):
+            return RULES[cause].exit_code
         case _:
             assert_never(verdict)

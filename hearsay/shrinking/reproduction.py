@@ -38,6 +38,7 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         at_once=None,
         at_events=False,
         fault_time=None,
+        failover_time_s=None,
         schedule=None,
         time_s=candidate.time_ns / 1e9,
         concurrency=candidate.clients,

@@ -25,6 +25,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Opened,
     Settled,
+    Stuck,
 )
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.journal import decode_event
@@ -159,7 +160,7 @@ class ProgressReader:
                 self._say(event.time, f"{node} died by itself: {status}")
             case LogAlarm(node=node, line=line):
                 self._say(event.time, f"{node} logged: {line}")
-            case Settled() | Note():
+            case Stuck() | Settled() | Note():
                 self._say(event.time, event.words)
             case _:
                 assert_never(event)

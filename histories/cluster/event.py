@@ -10,6 +10,7 @@ from msgspec import UNSET, Struct, UnsetType
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Outcome, StockCall
 from hearsay.histories.op import ProcessId
+from hearsay.histories.services import Service
 
 SCHEMA_VERSION: Final = 1
 
@@ -19,7 +20,7 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 
     ``workload`` and its ``options`` say what the run tested, so that the file can be judged by
     itself; ``workload`` is "" in a journal that no run wrote.  ``faults`` describes each planned
-    fault; a paced run may end before the last ones.
+    fault; a run that ``is_paced`` may end before the last ones.
     ``consistency_model`` names the guarantee that the run checked, if it
     differs from the workload's default.  ``workload_place`` says where a user's code defines the
     workload; it is for messages only, since a file must never make Hearsay run code.
@@ -30,6 +31,7 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
     workload_place: str | UnsetType = UNSET
     options: dict[str, int | str] = {}
     faults: tuple[str, ...] = ()
+    is_paced: bool | UnsetType = UNSET
     consistency_model: str | UnsetType = UNSET
 
 
@@ -89,7 +91,7 @@ class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
 
     ``evidence`` says what it did ("dropped 812 bytes"); ``effect`` is true if it took effect, and
     ``None`` if that is unknown.  If another node took over as the leader under the fault, a live
-    run names that ``successor``.
+    run names that ``successor``, and the time that this took.
     """
 
     time: Nanos
@@ -97,6 +99,7 @@ class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
     evidence: str
     effect: bool | None = None
     successor: str | UnsetType = UNSET
+    failover_ns: int | UnsetType = UNSET
 
 
 class NodeDied(
@@ -132,16 +135,44 @@ class LogAlarm(
     excuse: str = ""
 
 
-class Wait(Struct, frozen=True):
+class Stuck(Struct, frozen=True, kw_only=True, tag_field="event", tag="stuck", omit_defaults=True):
+    """Calls still failed when the run stopped waiting for the healed system to recover.
+
+    Attributes:
+        service: The calls that failed; ``None`` if all calls to one node hung.
+        since: When the first of them began.
+        ops: The last few of them.
+        had_served: False if such calls have never succeeded.
+        timeout_ns: The recovery time-out, if they were tried until it ran out; else 0.
+        excuse: Why Hearsay itself may have caused that.
+    """
+
+    time: Nanos
+    service: Service | None
+    since: Nanos
+    ops: tuple[int, ...]
+    had_served: bool = True
+    timeout_ns: int = 0
+    excuse: str = ""
+
+    @property
+    def words(self) -> str:
+        what = f"{self.service} fail" if self.service else "calls to a node hang"
+        return f"not recovered: {what} since {self.since / 1e9:.3f} s"
+
+
+class Wait(Struct, frozen=True, omit_defaults=True):
     """A node that still waits for other nodes after all faults were healed.
 
     ``awaits`` names those nodes, as far as they are known; ``reason`` says why it waits:
-    ``Wait("n2", ("n0",), "it lacks 40 entries")``.
+    ``Wait("n2", ("n0",), "it lacks 40 entries")``.  Hearsay sets ``lags_since`` if the node's
+    status shows that it is behind.
     """
 
     node: str
     awaits: tuple[str, ...]
     reason: str
+    lags_since: Nanos | None = None
 
 
 class Settled(
@@ -153,7 +184,7 @@ class Settled(
     applied. ``detail`` describes that state, or says how the nodes fell short of it. ``waits`` says
     which nodes waited for others at that time. ``last_reads_from`` is when the clients began their
     final reads, if they did. An ``excuse`` says why Hearsay itself may have kept the cluster from
-    settling.
+    settling within ``timeout_ns``.  ``leader`` led at the end of the main phase, if that is known.
     """
 
     time: Nanos
@@ -161,6 +192,8 @@ class Settled(
     detail: str
     waits: tuple[Wait, ...] = ()
     last_reads_from: Nanos | None = None
+    timeout_ns: int = 0
+    leader: str | None = None
     excuse: str = ""
 
     @property
@@ -169,8 +202,9 @@ class Settled(
         return f"settled: {self.detail}" if self.settled else f"not settled: {self.detail}"
 
 
-Topic: TypeAlias = Literal["", "main-phase", "polls", "clients"]
-"""What a note of a live run marks: the main phase's start or end, missing polls, stuck clients."""
+Topic: TypeAlias = Literal["", "main-phase", "healing", "starting", "polls", "clients"]
+"""What a note marks: the start or end of a live run's main phase, the start of healing, a change in
+the nodes that are starting, missing polls, or stuck clients."""
 
 
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omit_defaults=True):
@@ -178,6 +212,7 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omi
 
     If the note explains why a planned fault never began, ``fault`` is the number of that fault.
     If it tells of a *stall*, Hearsay itself did not run for ``stalled_ns`` before ``time``.
+    With the topic "starting", ``nodes`` are all those that do not serve yet after a restart.
     """
 
     time: Nanos
@@ -185,6 +220,7 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omi
     fault: int | None = None
     stalled_ns: int = 0
     topic: Topic = ""
+    nodes: tuple[str, ...] = ()
 
     @property
     def words(self) -> str:
@@ -192,7 +228,16 @@ class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omi
 
 
 Event: TypeAlias = (
-    Opened | Invoked | Completed | FaultBegan | FaultEnded | NodeDied | LogAlarm | Settled | Note
+    Opened
+    | Invoked
+    | Completed
+    | FaultBegan
+    | FaultEnded
+    | NodeDied
+    | LogAlarm
+    | Stuck
+    | Settled
+    | Note
 )
 
 

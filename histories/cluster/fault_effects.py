@@ -107,6 +107,24 @@ def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> 
 
 
 def deposes(fault: FaultBegan, nodes: Collection[str]) -> bool:
-    """Return whether ``fault`` stops the leader or cuts it off, and leaves a majority."""
-    rest = connected([fault], nodes, keep=fault.leader or "")
-    return fault.leader is not None and fault.leader not in rest and 2 * len(rest) > len(nodes)
+    """Return whether ``fault`` stops the leader or cuts it off, and leaves others to take over.
+
+    That needs a majority, except in a pair of a primary and its standby.
+    """
+    if fault.leader is None:
+        return False
+    if len(nodes) == 2:
+        standby = next(node for node in nodes if node != fault.leader)
+        return connected([fault], nodes, keep=standby) == {standby}
+    rest = connected([fault], nodes, keep=fault.leader)
+    return fault.leader not in rest and 2 * len(rest) > len(nodes)
+
+
+FAILURE_MODES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS | Effect.CUTS_LINKS
+"""The ways to lose a leader.  A system may notice one at once, and another only by a time-out."""
+
+
+def failure_mode(kind: str) -> Effect:
+    """Return the one of ``FAILURE_MODES`` that a kind of fault causes without warning, if any."""
+    effects = effects_of(kind)
+    return Effect.NOTHING if effects & Effect.HANDS_OVER else effects & FAILURE_MODES

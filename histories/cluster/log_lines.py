@@ -1,11 +1,12 @@
-"""Find the line of a log that tells why its program ended, and what is constant in a line."""
+"""Find in a log why and where its program ended, and what is constant in a line."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import takewhile
 from textwrap import dedent
-from typing import Final
+from typing import Final, NamedTuple
 
 _NEAR_THE_END: Final = 5
 """A program may log some more lines while it shuts down; an older complaint was not fatal."""
@@ -17,6 +18,7 @@ _STACK_TRACE: Final = re.compile(
     r"|goroutine \d|created by |runtime stack:|\[signal |exit status \d|\S+\([^()]*\)$"  # Go
     r"|Node\.js v|stack backtrace:|note: |Crash dump is"  # Node.js, Rust, Erlang
     r"|During handling of the above|The above exception was|Traceback \(most"  # Python
+    r"|(Current t|T)hread 0x\w+ .*\(most recent|Extension modules: "  # Its faulthandler
     r"|hearsay: "  # Not the program's at all.
 )
 _FATAL: Final = re.compile(r"(?i:panic(?!ked at \S+:$)|fatal|critical|assert|exception)|Error\b")
@@ -25,6 +27,27 @@ _VARYING: Final = re.compile(
     r"|[\w-]*\d[\w-]*"  # A number, or a word with one: n0, k17, 0x7f3a, 20ms.
     r"|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|AM|PM)\b"
 )
+_FRAME: Final = re.compile(
+    r'\s*File ".*", line \d+,? in (\S+)$'  # Python
+    r"|\s+at (?:async |new )?(?:\S+/)?([\w$.<>]+) ?\("  # Java, Node.js, .NET
+    r"|(?:\S+/)?(\w\S*\.\S+?)(?:\([^()]*\))$"  # Go
+    r"|\s+\d+: +(?:0x\w+ - )?(.*::.*?)(?:::h[0-9a-f]{16})?$"  # Rust
+    r"|\s*#\d+ +0x\w+ in ([^\s(]+)"  # C and C++: sanitizers, gdb, libunwind
+)
+_LIBRARY_FRAME: Final = re.compile(
+    r'/lib/python[\d.]+/(?!\w+-packages/)|"<frozen '
+    r"|\bat (\S+/)?(java|jdk|sun|System)\.|\(node:"
+    r"|^(runtime|log|go\.uber\.org/zap|github\.com/sirupsen)\b|\.(Panic|Fatal)\w*\("
+    r"|[ <](std|core|alloc|__rustc)::| in (_|(abort|raise|gsignal)\b)"
+)
+"""Frames of runtimes and loggers, in which many different bugs end."""
+
+
+class Frame(NamedTuple):
+    """A line of a stack trace, and the function that it names."""
+
+    line: str
+    function: str
 
 
 def fatal_line(lines: Sequence[str], *, may_be_any: bool = True) -> str:
@@ -37,6 +60,20 @@ def fatal_line(lines: Sequence[str], *, may_be_any: bool = True) -> str:
     said = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
     fatal = [line for line in said[-_NEAR_THE_END:] if _FATAL.search(line)]
     return next(reversed(fatal or (said if may_be_any else ())), "")
+
+
+def crash_frame(lines: Sequence[str]) -> Frame | None:
+    """Return the program's innermost frame in the stack trace that comes with its fatal line."""
+    if not (fatal := fatal_line(lines)):
+        return None
+    at = max(number for number, line in enumerate(lines) if fatal in line)
+    # Python prints the stack before the error, innermost last; all others after it.
+    before = takewhile(lambda line: line.startswith(" "), reversed(lines[:at]))
+    for line in (*(it for it in before if it.lstrip().startswith("File ")), *lines[at + 1 :]):
+        if (found := _FRAME.match(line)) and not _LIBRARY_FRAME.search(line):
+            function = next(filter(None, found.groups()))
+            return None if function == "<module>" else Frame(line, function)
+    return None
 
 
 def without_numbers(line: str) -> str:

@@ -110,6 +110,7 @@ class Client:
 
 
 class Postgres(Replicated):
+    automatic_failover = False
     user = "postgres"  # PostgreSQL refuses to run as root.
     files = Files(targets=("data/pg_wal/*",))
     logs = Logs(alarms=("PANIC:",))

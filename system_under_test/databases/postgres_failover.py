@@ -50,6 +50,7 @@ class Client(postgres.Client):
 
 class PostgresWithFailover(postgres.Postgres):
     clients = Clients(refusals=(*postgres.Postgres.clients.refusals, Deposed))
+    automatic_failover = True
     defaults = Defaults(nodes=2)
     campaign = replace(postgres.Postgres.campaign, nodes=(2,))
 

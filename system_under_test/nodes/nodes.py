@@ -29,7 +29,7 @@ from hearsay.base.errors import BadOption
 from hearsay.base.files import writing
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
-from hearsay.base.tasks import all_of
+from hearsay.base.tasks import all_of, first_of
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formats.traces import RESTART
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on
@@ -51,6 +51,9 @@ TRACE: Final = "HEARSAY_TRACE"
 """The variable of a node's environment that holds ``Node.trace``."""
 
 POLL_INTERVAL_S: Final = 0.1
+READY_INTERVAL_S: Final = 0.5
+"""The seconds between two calls of ``System.ready`` for a node that does not listen."""
+
 CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
 """Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
@@ -157,6 +160,7 @@ class Nodes:
         attachments: They are asked in this order; the first one's ``start`` surrounds the others'.
         on_death: Is told of each crash, while the run lasts.
         on_start: Is told of each new process, before that is ready.
+        on_starting: Is told when a node restarts by itself, and when any start is over.
         hurry: While it is set, ``start`` returns at once, and the nodes go on starting.
         patience_s: The least time limit for coming back after a fault.
         is_set_up: True once the first start is over.
@@ -177,6 +181,7 @@ class Nodes:
         self.attachments: Sequence[Attachment] = ()
         self.on_death: DeathWatch | None = None
         self.on_start: Callable[[NodeId], None] = lambda _: None
+        self.on_starting: Callable[[], None] = lambda: None
         self.hurry: Final = asyncio.Event()
         self.patience_s = 0.0
         self.is_set_up = False
@@ -211,6 +216,8 @@ class Nodes:
         log = node.directory / OUTPUT
         member.process = ChildProcess(name, launcher.__name__, options, log, self._died)
         member.process.on_start = lambda: self.on_start(name)
+        if overrides(self.guarded.system, "ready"):
+            member.process.until_ready = partial(self._until_ready, name)
         for attachment in self.attachments:
             attachment.prepare(node)
 
@@ -296,12 +303,23 @@ class Nodes:
 
     async def unready(self, node: NodeId) -> str | None:
         """Return why ``node`` is not ready for calls; ``None`` if it is."""
-        if (problem := await self._unconnected(node)) is not None:
-            return problem
+        if not overrides(self.guarded.system, "ready"):
+            return await self._unconnected(node)
+        if not self.runs(node):
+            return "it is not running"
         try:
             return await self.guarded.unready(self[node])
         except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
             return str(error)
+
+    async def _until_ready(self, node: NodeId) -> None:
+        await pause(READY_INTERVAL_S)
+        while not self.is_awake(node) or await self.unready(node) is not None:
+            await pause(READY_INTERVAL_S)
+
+    async def _unstarted(self, node: NodeId) -> str | None:
+        """Return why ``node`` neither listens nor is ready: a standby may never listen."""
+        return await self._unconnected(node) and await self.unready(node)
 
     async def wait_for(
         self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
@@ -438,8 +456,10 @@ class Nodes:
         # step of the nemesis, which must therefore not wait for this one.
         is_lone = not all(self.is_up(NodeId(name)) for name in self._members)
         timeout = LONE_START_MAX_S if is_lone else None
+        # At the first start, the others may be waiting for a node that has failed.
+        until = asyncio.ALL_COMPLETED if self.is_set_up else asyncio.FIRST_EXCEPTION
         try:
-            await self._unless_hurried(asyncio.wait(starts, timeout=timeout))
+            await self._unless_hurried(asyncio.wait(starts, timeout=timeout, return_when=until))
         finally:
             for start in (start for start in starts if not start.done()):
                 start.add_done_callback(_report_error)
@@ -452,12 +472,14 @@ class Nodes:
         """Let ``node`` start by itself, unless it is held or the run is over; return if it does."""
         if may_start := self.on_death is not None and node not in self.holds:
             self._begin_start(node).add_done_callback(_report_error)
+            self.on_starting()
         return may_start
 
     def _begin_start(self, node: NodeId) -> asyncio.Task[None]:
         member = self._members[node]
         if member.start is None or member.start.done():
             member.start = asyncio.create_task(self._start(node))
+            member.start.add_done_callback(lambda _: self.on_starting())
         return member.start
 
     async def _unless_hurried(self, waiting: Coroutine[Any, Any, object]) -> None:
@@ -465,13 +487,7 @@ class Nodes:
         if not overrides(self.guarded.system, "command"):
             await waiting  # A fault could not interrupt the user's ``start``.
             return
-        tasks = asyncio.create_task(waiting), asyncio.create_task(self.hurry.wait())
-        try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            await asyncio.gather(*done)
-        finally:
-            for task in tasks:
-                task.cancel()
+        await first_of(waiting, self.hurry.wait())
 
     async def _await_recovery(self, node: NodeId) -> None:
         over = loop_deadline(RECOVERY_MAX_S)
@@ -537,7 +553,7 @@ class Nodes:
                 await self._spawn(member, member.process, before)
         self._polling.begin(member)
         if member.process is None:
-            await self.wait_for(node, self._unconnected, seconds)
+            await self.wait_for(node, self._unstarted, seconds)
 
     async def _spawn(self, member: _Member, process: ChildProcess, node: Node) -> None:
         name = NodeId(node.name)
@@ -587,6 +603,7 @@ class Nodes:
             return
         if self.on_death is None:
             self._early_death = self._early_death or death
+            self.hurry.set()
         elif self.is_by_design(death):
             self.restart(node)
         else:

@@ -38,6 +38,7 @@ from hearsay.histories.cluster.poll import (
 )
 from hearsay.histories.op import FOREVER
 from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes.lag import Lag
 from hearsay.system_under_test.system import overrides
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S, GuardedSystem
 
@@ -98,6 +99,7 @@ class Polling:
 
     Attributes:
         on_poll: Gets every answer.
+        lag: Knows which nodes are behind.
         next_fault: Returns the time at which the next fault is due, if that is known.  The nodes
             are asked right before it, so that no fault has to wait for them.
     """
@@ -105,6 +107,7 @@ class Polling:
     def __init__(self, guarded: GuardedSystem, now: Callable[[], Nanos]) -> None:
         self.on_poll: Callable[[NodePoll], None] = lambda _: None
         self.next_fault: Callable[[], int] = lambda: FOREVER
+        self.lag: Final = Lag()
         self._guarded = guarded
         self._now = now
         self._methods = [name for name in ("status", "log") if overrides(guarded.system, name)]
@@ -230,9 +233,9 @@ class Polling:
             now = self._now()
             life.leads_since = (life.leads_since or now) if status.role == LEADER else None
             self._doubts.note(node, status)
-            self.on_poll(
-                StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)
-            )
+            poll = StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)
+            self.lag.record(poll)
+            self.on_poll(poll)
 
     async def _poll_log(self, life: _Life) -> None:
         node, asked = life.member.node.name, self._now()

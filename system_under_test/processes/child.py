@@ -6,7 +6,7 @@ import asyncio
 import os
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.tasks import in_background
-from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.base.tasks import first_of, in_background
+from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 from hearsay.system_under_test.processes.ports import listening_ports
@@ -94,6 +94,8 @@ class ChildProcess:
         self._on_death = on_death
         self.on_start: Callable[[], None] = lambda: None
         """Called whenever there is a new process, before that is ready."""
+        self.until_ready: Callable[[], Coroutine[Any, Any, object]] | None = None
+        """Returns when the child that the process has named is ready, even if it stays silent."""
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
@@ -250,13 +252,12 @@ class ChildProcess:
         tree.send(stopped, signal.SIGCONT)
 
     async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
-        assert process.stdout is not None
         line = None
         while line is None:
             self._has_paused = self.paused
             try:
                 async with asyncio.timeout(self.start_timeout_s):
-                    line = await process.stdout.readline()
+                    line = await self._read_line(process)
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
                     late = f"{self.name} was not ready within {self.start_timeout_s:g} s"
@@ -270,6 +271,13 @@ class ChildProcess:
             raise self._failed(describe(status), _code_or_signal(status))
         said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
         return said
+
+    async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
+        assert process.stdout is not None
+        if self.until_ready is None or self._pid == process.pid:
+            return await process.stdout.readline()
+        line = await first_of(process.stdout.readline(), self.until_ready())
+        return line if isinstance(line, bytes) else b'{"ready": true}'
 
     async def _watch_end(self, process: asyncio.subprocess.Process) -> None:
         status = await process.wait()
@@ -289,9 +297,13 @@ class ChildProcess:
             return ()
         logged = self._log.read_bytes()[self._logged_before :]
         lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
-        last, fatal = lines[-_LOG_LINES:], fatal_line(lines)
-        # A long stack trace must not push out the line that says what went wrong.
-        return (fatal, *last) if fatal not in "\n".join(last) else tuple(last)
+        older, last = lines[:-_LOG_LINES], lines[-_LOG_LINES:]
+        # A long stack trace must not push out the lines that say what went wrong, and where.
+        fatal, frame = fatal_line(lines), crash_frame(lines)
+        kept = [] if fatal in "\n".join(last) else [fatal]
+        if frame is not None and frame.line in older and crash_frame([*kept, *last]) != frame:
+            kept.append(frame.line)
+        return (*kept, *last)
 
 
 def describe(status: int) -> str:

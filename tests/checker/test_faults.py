@@ -1,8 +1,9 @@
 from __future__ import annotations
 
 from hearsay.base.names import Nanos
+from hearsay.checker.causes import Cause
 from hearsay.checker.vacuity import check_faults
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
 
 KILL, CUT, PAUSE = "kill the leader", "isolate n1", "pause a follower"
@@ -30,7 +31,7 @@ def test_a_run_in_which_no_fault_took_effect_has_proven_nothing_and_says_why() -
         missed(2, "left out: no node is running"),
     ]
     assert check_faults([Opened(faults=(KILL, CUT, PAUSE)), *events]) == Inconclusive(
-        Cause.NOTHING_TO_CHECK,
+        Cause.NO_EFFECT,
         "no fault is known to have taken effect: fault 0 (kill the leader) failed: no such thing;"
         " fault 1 (isolate n1) had no effect: dropped nothing; fault 2 (pause a follower) left out:"
         " no node is running",

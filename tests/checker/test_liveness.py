@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Inconclusive, Invalid
-from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied, Settled
+from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied, Note, Settled
 
 SETTLED = Settled(time=Nanos(9), settled=True, detail="")
 
@@ -42,3 +43,15 @@ def test_excused_trouble_is_inconclusive_and_names_the_cause(events: list[Event]
 @pytest.mark.parametrize("events", [[death("EINTR"), death(""), SETTLED], [stuck("")], [alarm("")]])
 def test_other_trouble_is_invalid(events: list[Event]) -> None:
     assert isinstance(check_liveness(events, {}), Invalid)
+
+
+@pytest.mark.parametrize(("healed_at", "others"), [(0, []), (5, ["never settles"])])
+def test_only_a_death_for_good_explains_an_unsettled_cluster(
+    healed_at: int, others: list[str]
+) -> None:
+    panic = replace(death(""), last_lines=(alarm("").line,))
+    healing = Note(time=Nanos(healed_at), text="", topic="healing")
+    assert isinstance(
+        verdict := check_liveness([alarm(""), panic, healing, stuck("")], {}), Invalid
+    )
+    assert [it.kind for it in verdict.anomalies] == ["unexpected death", *others]

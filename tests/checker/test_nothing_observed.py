@@ -11,10 +11,11 @@ from collections.abc import Iterable, Iterator
 import pytest
 
 from hearsay.checker.base import Budget, Checker, has_values
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import Cause, ForeignCall, Inconclusive, Valid, Verdict
+from hearsay.checker.verdict import ForeignCall, Inconclusive, Valid, Verdict
 from hearsay.histories.call import (
     Append,
     Call,

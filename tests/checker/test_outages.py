@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.outages import check_stalls, impact_of, stalls_of
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
+from hearsay.checker.stats import outages_by_service
+from hearsay.checker.verdict import Invalid, Valid, signatures
+from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -23,7 +24,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
-from hearsay.histories.op import ProcessId
+from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import history_of
 
 NODES = ("n0", "n1", "n2")
@@ -87,6 +88,10 @@ def longest_s(events: list[Event], history: History) -> int:
         (fault("damage:wipe", "n0", span=(1, 2)), 0),
         ([*fault("kill", "n0", span=(2, 5)), *fault("kill", "n2", span=(6, 9), number=1)], 3),
         ([*fault("kill", "n0"), NodeDied(time=at(1), node="n2", status="", last_lines=())], 0),
+        (fault("clock:bump", "n0", span=(1, 2)), 6),
+        (fault("clock:bump", "n0"), 6),
+        (fault("clock:rate", "n0"), 0),
+        ([Note(time=at(2), text="", topic="starting", nodes=("n0", "n1"))], 0),
         ([Note(time=at(8), text="", stalled_ns=5 * SECOND)], 1),
     ],
 )
@@ -133,6 +138,21 @@ def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults()
     assert isinstance(verdict := check_stalls(stalls, history, 5), Invalid)
     assert "for 5.9 s from 3.000 s on" in verdict.anomalies[0].explanation
     assert verdict.anomalies[0].details == ("kill of n0, 2.000 s to 12.000 s",)
+
+
+@pytest.mark.parametrize(("reader", "found"), [("n1", ("it: stall: changes",)), ("n0", ())])
+def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[str, ...]) -> None:
+    events, history = journal([])
+    ops = (
+        replace_fields(op, call=Read("k"), outcome=Ok(1), node=reader) if op.index % 2 else op
+        for op in history.ops
+    )
+    history = History(tuple(ops))
+    assert (
+        signatures({"it": check_stalls([*stalls_of(events, history, NODES)], history, 5)}) == found
+    )
+    outages = outages_by_service(history)
+    assert (len(outages["reads"]), len(outages["changes"])) == (0, 1)
 
 
 def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:

@@ -122,7 +122,7 @@ EXITS, SEGV = 1, "SIGSEGV"
         (
             EXITS,
             "\x1b[31mError: 0x1f\x1b[0m\n    at f (a.js:1)\n\nNode.js v20",
-            "exit code 1: Error: #",
+            "exit code 1: Error: # (in f)",
         ),
         (
             EXITS,
@@ -132,7 +132,7 @@ EXITS, SEGV = 1, "SIGSEGV"
         (
             2,
             "panic: hole at 12\n\ngoroutine 7 [running]:\nmain.(*Log).get(0xc01)\n\t/a.go:3",
-            "exit code 2: panic: hole at #",
+            "exit code 2: panic: hole at # (in main.(*Log).get)",
         ),
         (
             EXITS,
@@ -143,7 +143,24 @@ EXITS, SEGV = 1, "SIGSEGV"
         (
             EXITS,
             "Unexpected exception, exiting\njava.lang.StackOverflowError\n\tat A.main(A.java:1)",
-            "exit code 1: java.lang.StackOverflowError",
+            "exit code 1: java.lang.StackOverflowError (in A.main)",
+        ),
+        (
+            EXITS,
+            'Traceback (most recent call last):\n  File "a.py", line 9, in <module>\n    load()\n'
+            '  File "a.py", line 3, in load\n  File "/lib/python3.11/json.py", line 1, in decode\n'
+            "ValueError: bad",
+            "exit code 1: ValueError: bad (in load)",
+        ),
+        (
+            2,
+            "panic: no\ngo.uber.org/zap.(*Logger).Panic(0x1)\n\t/z.go:1\nx.io/raft.commit({0x2})",
+            "exit code 2: panic: no (in raft.commit)",
+        ),
+        (
+            101,
+            "no quorum\nstack backtrace:\n  1: core::panicking::panic_fmt\n  2: db::Log::commit",
+            "exit code 101: no quorum (in db::Log::commit)",
         ),
         (EXITS, "OSError: survived\nError: no log", "exit code 1: Error: no log"),
         (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),

@@ -6,9 +6,10 @@ import pytest
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.stats import Counts, TimeSpan, peak_concurrency, stats
 from hearsay.checker.vacuity import VacuityChecker
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 

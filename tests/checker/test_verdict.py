@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
-    Cause,
     Inconclusive,
     Invalid,
     Observations,

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Valid, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Valid, Verdict
 
 
 def valid(note: str = "") -> Valid:

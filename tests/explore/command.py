@@ -12,7 +12,8 @@ from rich.console import Console
 from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.verdict import Cause, Inconclusive, Observations, Valid, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.conclusion import style_verdict
 from hearsay.cli.failures import interrupted_once
 from hearsay.cli.terminal import Terminal

@@ -119,7 +119,7 @@ def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
     """Run ``options``, which has no faults, and return the journal."""
     schedule = plan_faults(options)
     driver = driver_of(options, workload_of(options), schedule)
-    run = Run(driver, instant)
+    run = Run(driver, instant, settle_after=manners.lag + manners.latency)
     cluster = _Cluster(run, options, manners)
     run.client, run.connected = cluster.called, cluster.has_caught_up
     if manners.interrupted_at is not None:

@@ -8,7 +8,8 @@ from hearsay import check
 from hearsay.base.errors import ExitCode
 from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
 from hearsay.lab.simulated.run import Plan, Simulated, simulate
@@ -41,7 +42,7 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     verdicts = simulated.verdicts(Budget())
     vain = verdicts["faults"]
     assert isinstance(vain, Inconclusive)
-    assert vain.cause is Cause.NOTHING_TO_CHECK
+    assert vain.cause is Cause.NO_EFFECT
     assert "had no effect: no node reached the crash point" in vain.detail
     run = store_run(tmp_path, simulated)
     again = analyze(run, Budget())

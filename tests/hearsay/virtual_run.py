@@ -75,6 +75,7 @@ class Run:
     client: Client
     connected: Callable[[Nanos], bool] = lambda now: True  # noqa: ARG005
     confirm_after: int = MS
+    settle_after: int = 0
     confirms_heal: bool = True
     now: Nanos = Nanos(0)  # noqa: RUF009
     effects: list[tuple[Nanos, Effect]] = field(default_factory=list)
@@ -137,8 +138,9 @@ class Run:
                     self.closed += 1
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     if self.confirms_heal or not isinstance(effect, HealCluster):
+                        settling = self.settle_after if isinstance(effect, AwaitSettled) else 0
                         self.nemesis_free = Nanos(
-                            max(self.nemesis_free, self.now) + self.confirm_after
+                            max(self.nemesis_free, self.now) + self.confirm_after + settling
                         )
                         self.at(self.nemesis_free, self._confirmation(effect))
                 case _:
@@ -215,5 +217,4 @@ def some_options(
         operation_timeout=Nanos(operation_timeout),
         recovery_max=Nanos(5 * SECOND),
         final_max=Nanos(5 * SECOND),
-        settle_max=Nanos(5 * SECOND),
     )

@@ -15,7 +15,8 @@ from hearsay import check
 from hearsay.base.names import SECOND
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.judge import judge

@@ -9,6 +9,7 @@ from typing import Any, ClassVar, assert_never
 
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Model, has_values
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.weaker.reads import (
     fresher_than,
     judge_reads,
@@ -17,7 +18,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     safe,
 )
 from hearsay.checker.models.shortcuts import judge_by, model_for
-from hearsay.checker.verdict import Cause, CheckerError, Inconclusive, Verdict
+from hearsay.checker.verdict import CheckerError, Inconclusive, Verdict
 from hearsay.histories.history import History
 
 

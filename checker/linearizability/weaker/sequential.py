@@ -24,11 +24,12 @@ from hearsay.checker.base import (
     has_values,
     object_of,
 )
+from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.models.guarded import Guarded
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, conclude
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History

@@ -113,7 +113,8 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
             spec, text = spec_for(chosen.given, chosen.seconds or SECONDS)
         else:
             spec, text = read_spec(chosen.file, chosen.given)
-        spec = replace(spec, known=str(chosen.known or spec.known))
+        budget = replace(spec.budget, seconds=chosen.seconds or spec.budget.seconds)
+        spec = replace(spec, budget=budget, known=str(chosen.known or spec.known))
         summary, directory = conduct_campaign(chosen, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
@@ -346,9 +347,6 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
         if values:
             yield f"{title}:"
             yield from (f"    {name}: {', '.join(some)}" for name, some in values.items())
-    if coverage.dropped:
-        yield "dropped, since the system does not start:"
-        yield from (f"    {value}: {why}" for value, why in coverage.dropped.items())
     if coverage.left_out:
         yield "never tried:"
         yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())

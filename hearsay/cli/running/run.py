@@ -38,6 +38,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Opened,
     Settled,
+    Stuck,
 )
 from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import list_names
@@ -216,6 +217,8 @@ class StatusLine:
                 self._say(event.time, f"{node} died by itself: {status}", style="red")
             case LogAlarm(node=node, line=line):
                 self._say(event.time, f"{node} logged: {line}", style="red")
+            case Stuck():
+                self._say(event.time, event.words, style="red")
             case _:
                 assert_never(event)
 

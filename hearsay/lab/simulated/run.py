@@ -184,7 +184,7 @@ def simulate(
         options,
         chosen,
         plan.schedule,
-        settle_max=plan.settle_max,
+        recovery_max=plan.settle_max,
         script=plan.script,
         grace_ms=GRACE_MS,
         interleaves_transactions=False,

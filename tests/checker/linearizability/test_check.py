@@ -11,9 +11,10 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, check, witness
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from hearsay.checker.base import Budget, Inconsistent, Model
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
@@ -17,7 +18,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
 )
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import CompareAndSet, Failed, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history

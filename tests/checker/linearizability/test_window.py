@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
@@ -22,7 +23,7 @@ from hearsay.checker.linearizability.search.search import SearchCounterexample, 
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Add, Call, Contains, Increment, Ok, Read, Remove, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.verdict import Inconclusive, Valid
 from tests.checker.raft.scripts import (
     Script,
     cluster,

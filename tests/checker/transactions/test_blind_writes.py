@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.notation import parse_history
 
 FRACTURED = """

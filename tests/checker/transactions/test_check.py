@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.notation import parse_history
 from tests.checker.verdicts import holds
 

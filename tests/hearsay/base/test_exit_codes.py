@@ -5,7 +5,8 @@ import itertools
 import pytest
 
 from hearsay.base.errors import ExitCode, worst
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict, combine
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.runs.verdict_file import of_verdict
 from tests.checker.verdicts import valid
 

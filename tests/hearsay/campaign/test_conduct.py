@@ -258,13 +258,9 @@ def test_a_live_failure_is_shrunk_only_if_ten_trials_fit(
     assert any(isinstance(item, Shrink) for item in workers.did) == is_shrunk
 
 
-@pytest.mark.parametrize(
-    ("budget_s", "share", "runs"),
-    [(100, 1.02, 1), (100, 1.1, 0), (1, 20, 1)],
-    ids=["a little late", "a tenth late", "too short for one run"],
-)
-def test_a_run_that_outlasts_the_budget_is_given_up(
-    file: Path, monkeypatch: pytest.MonkeyPatch, budget_s: int, share: float, runs: int
+@pytest.mark.parametrize(("budget_s", "share"), [(100, 1.02), (100, 2), (1, 20)])
+def test_a_run_that_outlasts_the_budget_still_counts(
+    file: Path, monkeypatch: pytest.MonkeyPatch, budget_s: int, share: float
 ) -> None:
     matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = {{fresh = 1}}'
     file.write_text(f"[budget]\nseconds = {budget_s}\n[[matrix]]\n{matrix}")
@@ -277,7 +273,7 @@ def test_a_run_that_outlasts_the_budget_is_given_up(
     with directory:
         conductor = Conductor(directory, record, PretendingWorkers(before=waits), Nobody())
         assert conductor.conduct() is Ending.BUDGET_SPENT
-    assert len(conductor.findings.ran) == runs
+    assert len(conductor.findings.ran) == 1
 
 
 def test_time_spent_before_counts(file: Path) -> None:

@@ -12,7 +12,8 @@ from hearsay.campaign.known import KnownFailure, entries_for, read_known
 from hearsay.campaign.records import Ran
 from hearsay.campaign.spec import known_of, read_spec
 from hearsay.campaign.work import with_findings
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.history import History
 from hearsay.library.judged_run import JudgedRun
 from hearsay.runs.options import RunOptions
@@ -35,7 +36,7 @@ def judged(*entries: str, other: Verdict | None = None) -> Ran:
     verdicts |= {} if other is None else {"other": other}
     done = JudgedRun(verdicts=verdicts, history=History(()), options=OPTIONS)
     known = [KnownFailure(signature=name, reason="x") for name in entries]
-    return with_findings(ran(0, "invalid"), done, known)
+    return with_findings(ran(0, "invalid"), task(0), done, known)
 
 
 def anomaly(kind: str, explanation: str) -> Anomaly:
@@ -72,8 +73,6 @@ def test_a_known_failure_hides_no_unfinished_check(cause: Cause, verdict: str) -
     [
         ({"signature": "a: b: stale"}, ("a: b: garbage",)),
         ({"signature": "a: b"}, ("a: b: stale", "a: b: garbage")),
-        ({"signature": "a: b: stale", "finding": "a: c"}, ("a: b: stale", "a: b: garbage")),
-        ({"finding": "a: b"}, ()),
     ],
 )
 def test_an_entry_with_a_signature_hides_no_other_symptom(
@@ -81,7 +80,10 @@ def test_an_entry_with_a_signature_hides_no_other_symptom(
 ) -> None:
     both = Invalid(tuple(Anomaly("b", "wrong", symptom=name) for name in ("stale", "garbage")))
     done = JudgedRun(verdicts={"a": both}, history=History(()), options=OPTIONS)
-    assert with_findings(ran(0, "invalid"), done, [KnownFailure(reason="x", **entry)]).found == new
+    assert (
+        with_findings(ran(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]).found
+        == new
+    )
 
 
 def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
@@ -106,19 +108,19 @@ def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
 def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> None:
     for value in (fits, misses):
         narrowing: dict[str, Any] = {field: value}
-        entry = KnownFailure(finding="a: b", reason="x", **narrowing)
+        entry = KnownFailure(signature="a: b", reason="x", **narrowing)
         assert entry.applies_to(OPTIONS, ("kill", "pause")) == (value is fits)
 
 
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ('finding = "a: b"', r":1: known\[1\].*reason"),
-        ('finding = "a: b"\nreason = ""', r":3: known\[1\].reason: is empty"),
-        ('finding = "stale"\nreason = "x"', r":2: known\[1\].finding: .*CHECKER: KIND"),
-        ('finding = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
+        ('signature = "a: b"', r":1: known\[1\].*reason"),
+        ('signature = "a: b"\nreason = ""', r":3: known\[1\].reason: is empty"),
+        (ENTRY + 'finding = "a"', r":4: known\[1\].finding"),
+        ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
-        ('reason = "x"', r":1: known\[1\].signature: .*CHECKER: KIND"),
+        ('reason = "x"', r":1: known\[1\].*signature"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
         (ENTRY + 'faults = ["lose-power"]', r":4: known\[1\].faults: .*is now written power"),
         (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
@@ -148,7 +150,7 @@ def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: st
 def test_a_fault_counts_only_if_it_was_injected(
     named: str, asked: tuple[str, ...], injected: str, applies: bool
 ) -> None:
-    entry = KnownFailure(finding="a: b", reason="x", faults=(named,))
+    entry = KnownFailure(signature="a: b", reason="x", faults=(named,))
     assert entry.applies_to(RunOptions(seed=1, faults=asked), [injected]) == applies
 
 

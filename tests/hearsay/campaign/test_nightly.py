@@ -10,22 +10,15 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from hearsay import JudgedRun
 from hearsay.base.names import Nanos
 from hearsay.campaign.spec import combinations, read_spec
-from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.call import Indeterminate, Ok, Transfer
-from hearsay.histories.history import History
 from hearsay.histories.op import ProcessId
-from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
-from tests.checker.verdicts import valid
 from tests.commands import hearsay
-from tests.hearsay.runs.test_index import INVALID
 from tests.processes import ROOT
 
-NOTHING = Inconclusive(Cause.NOTHING_TO_CHECK, "")
 FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash"\ntarget = "leader"\ncount = {}\n'
 CAMPAIGN = """
 canary = "none"
@@ -63,25 +56,6 @@ def test_every_workload_runs_live() -> None:
     spec, _ = read_spec(ROOT / "campaigns" / "nightly.toml")
     live = (matrix for matrix in spec.matrix if matrix.world == "live")
     assert {one["workload"] for matrix in live for one in combinations(matrix)} == set(WORKLOADS)
-
-
-@pytest.mark.parametrize(
-    ("faults", "answers", "no_fault_took_effect"),
-    [
-        (NOTHING, valid(), True),
-        (valid(), valid(), False),
-        (valid(), NOTHING, False),
-        (NOTHING, NOTHING, False),
-        (NOTHING, INVALID, False),
-        (Inconclusive(Cause.CHECKER_CRASHED, ""), valid(), False),
-    ],
-)
-def test_a_run_is_without_effect_only_if_nothing_else_is_amiss(
-    faults: Verdict, answers: Verdict, no_fault_took_effect: bool
-) -> None:
-    verdicts = {"faults": faults, "answers": answers}
-    run = JudgedRun(verdicts=verdicts, history=History(()), options=RunOptions(seed=0))
-    assert run.no_fault_took_effect == no_fault_took_effect
 
 
 @pytest.mark.deep

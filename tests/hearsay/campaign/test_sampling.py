@@ -24,6 +24,7 @@ from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
+from tests.checker.verdicts import valid
 from tests.commands import hearsay
 from tests.hearsay.campaign.findings import failing, ran, shrunk
 from tests.hearsay.campaign.test_conduct import Nobody
@@ -247,7 +248,8 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     made = story(store, task.options(), schedule=plan_faults(task.options()))
     began = (event for event in made.events if isinstance(event, FaultBegan))
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
-    made = dataclasses.replace(made, events=(*made.events, *ended))
+    recovered = {**made.verdicts, "liveness": valid()}
+    made = dataclasses.replace(made, events=(*made.events, *ended), verdicts=recovered)
     monkeypatch.setattr(work, "make_run", lambda *_, **__: made)
     place = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget

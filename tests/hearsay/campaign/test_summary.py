@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from html import unescape
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
@@ -10,6 +11,7 @@ import msgspec
 import pytest
 from markdown_it import MarkdownIt
 from msgspec.structs import replace
+from rich.console import Console
 
 from hearsay.campaign.for_ci import junit, markdown
 from hearsay.campaign.groups import group_findings
@@ -18,7 +20,10 @@ from hearsay.campaign.records import CampaignRecord, Canary, Record, Subject
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary import Ending, Summary, is_finished, read_summary, summarize
 from hearsay.campaign.task import Task
-from hearsay.campaign.wording import sentence
+from hearsay.campaign.wording import sentence, warnings
+from hearsay.checker.failover import FailoverAttempt
+from hearsay.checker.outages import Impact
+from hearsay.cli.running.campaign import say_summary
 from hearsay.web.campaign_page import page
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
@@ -81,7 +86,7 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 @pytest.mark.parametrize(
     ("spared", "code", "said"),
     [
-        ({0, 2}, 0, "2 runs, which is within the 5% that are allowed."),
+        ({0, 2}, 0, "41 runs; 2 of them proved nothing."),
         ({0, 2, 3}, 3, "3 runs, which is more than the 5% of simulated runs that are allowed."),
         ({1}, 3, "1 run, which is more than the 5% of live runs that are allowed."),
     ],
@@ -92,7 +97,7 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
     runs = [ran(number, "no-effect" if number in spared else "valid") for number in range(41)]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
     assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
-    assert sentence(made) == f"Nothing wrong was found in 41 runs; no fault took effect in {said}"
+    assert sentence(made).endswith(said)
     assert said in page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
     assert len(cases.findall(".//skipped")) == len(spared)
@@ -218,7 +223,7 @@ def test_junit_counts_each_run_that_was_made_and_passes_only_what_is_valid() -> 
 
 ENTRIES = (
     KnownFailure(signature="raft: lost write", reason="bug 12"),
-    KnownFailure(finding="raft: gone", reason="bug 13"),
+    KnownFailure(signature="raft: gone", reason="bug 13"),
 )
 LISTED = replace(ran(1, "known", run="register/1"), known=(0,))
 
@@ -275,13 +280,31 @@ def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary],
     assert "invariants" not in render(summary(ran(0))).lower()
 
 
-def test_an_entry_without_a_signature_earns_a_warning_that_names_what_it_matched() -> None:
-    broad = replace(LISTED, known=(1,), excused=("raft: gone: for good",))
-    for render in (page, markdown):
-        assert "no signature" not in render(summary(LISTED, entries=ENTRIES[:1]))
-        said = render(summary(broad, entries=ENTRIES))
-        assert "has no signature" in said
-        assert "raft: gone: for good" in said
+def attempted(number: int, kind: str = "kill", *, fails_over: bool) -> Record:
+    attempt = FailoverAttempt(kind=kind, has_failed_over=fails_over, duration_ns=10**9)
+    kinds = frozenset([kind] if fails_over else [])
+    impact = Impact(attempts=(attempt,), failovers=len(kinds), failed_over=kinds)
+    return replace(ran(number), impact=impact)
+
+
+@pytest.mark.parametrize(("fails_over", "code"), [(True, 0), (False, 3)])
+def test_a_campaign_needs_a_failover_and_every_form_has_the_same_warnings(
+    tmp_path: Path, fails_over: bool, code: int
+) -> None:
+    runs = attempted(0, "pause", fails_over=False), attempted(1, fails_over=fails_over)
+    made = summary(*runs, CAUGHT)
+    assert made.exit_code == code
+    say_summary(console := Console(record=True, width=1000), made, tmp_path)
+    cases = junit(made, [task(0), task(1)], findings(*runs)).decode()
+    (warning,) = warnings(made)
+    for shown in (console.export_text(), markdown(made), unescape(page(made)), cases):
+        assert warning in shown
+
+
+def test_the_failover_of_one_system_says_nothing_of_another() -> None:
+    other = Task(number=2, live=True, seed=2, given={"system": "etcd"})
+    runs = ran(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
+    assert summary(*runs, CAUGHT, tasks=2, calm=[other]).exit_code == 3
 
 
 def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:
@@ -309,7 +332,7 @@ def test_markdown_shows_hostile_text_only_as_code(attack: str) -> None:
 
 
 def test_a_reason_is_plain_text() -> None:
-    entry = KnownFailure(finding="a: b", reason="<b>x</b> [y](z) @all\n# h")
+    entry = KnownFailure(signature="a: b", reason="<b>x</b> [y](z) @all\n# h")
     html = MarkdownIt().render(markdown(summary(entries=(entry,))))
     assert not [markup for markup in ("<b>", "<a ", "@all", "<h1") if markup in html]
 
@@ -317,7 +340,7 @@ def test_a_reason_is_plain_text() -> None:
 def test_markdown_stays_below_the_limit_of_github() -> None:
     long = "\U0001f600" * 3000
     runs = [replace(failing(n, found=f"a: {n}"), evidence=(long,) * 25) for n in range(20)]
-    entries = (KnownFailure(finding=long, reason=long),) * 100
+    entries = (KnownFailure(signature=long, reason=long),) * 100
     made = markdown(summary(*runs, tasks=20, entries=entries))
     assert len(made.encode()) < 1 << 20
     assert "19 more" in made

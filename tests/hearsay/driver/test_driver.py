@@ -256,7 +256,7 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     assert recovery[0].time > probes[-1]
     first_success = next(e for e in run.completed if e.op == recovery[0].op)
     before, afterwards = run.times(AwaitSettled)
-    final = [event for event in recovery if event.time >= first_success.time]
+    final = [event for event in recovery if event.time >= before]
     assert first_success.time <= before < final[0].time == pair(run.events).last_reads_from
     assert sorted(event.process % 3 for event in final) == [0, 1, 2]
     assert afterwards >= max(event.time for event in run.completed)
@@ -284,9 +284,9 @@ def test_final_reads_wait_for_a_success() -> None:
 def test_a_slow_system_gets_more_time_to_recover_and_settle(least: int, limit: int) -> None:
     run = virtual_run(TEN_HZ, after(MS))
     run.connected = lambda now: now > 25 * SECOND
-    run.driver.extend_limits(Nanos(least * SECOND))
+    run.driver.extend_recovery(Nanos(least * SECOND))
     waits = [it.until - now for now, it in run.run().effects if isinstance(it, AwaitSettled)]
-    assert waits == [limit * SECOND] * 2
+    assert (waits[0] > 0, waits[1]) == (limit == 30, limit * SECOND)
     assert ("recovered" in text_of(run)) == (limit == 30)
 
 
@@ -296,7 +296,7 @@ def test_a_cluster_that_stays_dead_is_given_up() -> None:
     run.confirms_heal = False
     run.run()
     assert "healing was not confirmed" in text_of(run)
-    assert "no call succeeded" in text_of(run)
+    assert "recovered" not in text_of(run)
     assert run.now <= (10 + 1 + 5 + 5 + 1 + 5) * SECOND
 
 

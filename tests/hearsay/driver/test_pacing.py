@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from typing import Any
 
 import pytest
 from hypothesis import given, settings
@@ -82,8 +83,8 @@ def dense(*, holds: bool = True) -> list[FaultTime]:
     ]
 
 
-def cluster(faults: list[FaultTime], *, reaction_max: int = 0) -> Cluster:
-    options = replace(some_options(time_limit=30 * SECOND), reaction_max=reaction_max)
+def cluster(faults: list[FaultTime], **limits: Any) -> Cluster:
+    options = replace(some_options(time_limit=30 * SECOND), **limits)
     made = Cluster(Driver(options, Repeat(once(Read("k"))), final_reads, faults), lambda *_: ())
     made.client = made.answer
     made.at(0, lambda: made.lead("n0"))
@@ -103,6 +104,25 @@ def test_a_fault_holds_until_the_system_serves_again(
     assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
     if tells_leader:  # Then no fault begins that the end of the run would cut short.
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
+
+
+@pytest.mark.parametrize(("election_s", "length_s"), [(20, 20), (45, 45), (99, 60)])
+def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
+    election_s: int, length_s: int
+) -> None:
+    run = cluster(dense(), failover_max=60 * SECOND)
+    run.election = election_s * SECOND
+    run.run()
+    assert list(map(round, run.lengths_s())) == [length_s]
+    assert run.successors() == ["n1" if election_s < 60 else UNSET]
+
+
+def test_a_fault_that_begins_late_keeps_its_duration() -> None:
+    faults = [FaultTime(Nanos(at * SECOND), Nanos(8 * SECOND)) for at in (1, 10, 19)]
+    run = cluster(faults, keeps_durations=True)
+    run.confirm_after = 3 * SECOND
+    run.run()
+    assert (run.lengths_s(), len(run.times(Inject))) == ([8, 8], 2)
 
 
 def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:

@@ -17,7 +17,8 @@ import hearsay
 from hearsay.base.errors import EnvironmentFailure, ExitCode
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid
 from hearsay.driver.planning import live_options, plan_faults
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked

@@ -6,6 +6,7 @@ import asyncio
 import random
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -29,6 +30,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.nemesis.target import Leader
+from hearsay.system_under_test.nodes.lag import Lag
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.user_code.client import Done, OperationClient
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
@@ -81,6 +83,7 @@ class System:
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
         self.nodes = self.disks = Unkillable()
         self.parts = Parts.of(self.nodes)
+        self.polling = SimpleNamespace(lag=Lag())
         self._error = error
 
     def client(self, process: ProcessId, contact: int) -> Client:
@@ -89,6 +92,9 @@ class System:
 
     def excuse(self, *nodes: NodeId) -> str:
         del nodes
+        return ""
+
+    def overload(self) -> str:
         return ""
 
     async def unreachable(self) -> str | None:

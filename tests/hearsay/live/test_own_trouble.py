@@ -217,7 +217,7 @@ def test_a_system_that_never_settles_at_its_start_is_not_judged(
         def unsettled(self, nodes: Sequence[Node]) -> str:
             return f"{nodes[0].name} knows no leader"
 
-    monkeypatch.setattr(live, "FIRST_SETTLING_MAX_S", 0)
+    monkeypatch.setattr(live, "recovery_timeout_s", lambda _: 0)
     said, code = failure_of(tmp_path, Leaderless())
     assert code == 4
     assert "nothing was tested: n0 knows no leader" in said

@@ -7,16 +7,9 @@ from random import Random
 from typing import Final
 
 from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
-from hearsay.checker.verdict import (
-    Anomaly,
-    Cause,
-    Dependency,
-    Inconclusive,
-    Invalid,
-    Verdict,
-    combine,
-)
+from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.call import (
     Append,
     Call,

@@ -15,8 +15,9 @@ import pytest
 
 from hearsay.base.errors import ReportError
 from hearsay.base.names import Nanos
+from hearsay.checker.causes import Cause
 from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.runs.index import FILE_NAME, RunFilter, RunIndex, RunSummary
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, RunStore

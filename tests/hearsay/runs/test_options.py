@@ -30,6 +30,7 @@ EVERY = RunOptions(
     faults=("kill", "partition"),
     at_once=2,
     at_events=True,
+    failover_time_s=40.0,
     fault_time="2s..3s",
     schedule="faults.toml",
     time_s=12.5,

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.runs.index import ABANDONED_S, MIB, RunFilter, prune
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict, combine
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import FREE_MIN, RunDirectory, RunStore

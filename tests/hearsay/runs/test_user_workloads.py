@@ -21,7 +21,8 @@ from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import Nanos
 from hearsay.checker import functions
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.driver import planning
 from hearsay.driver.planning import live_options
 from hearsay.driver.system_file import load_system, with_defaults

@@ -248,10 +248,10 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
     monkeypatch.setattr(live_system, "STRANDED_MAX_S", 0)
     clock, own = RunClock(), Bootstrapped()
 
-    def take_an_hour(_: Node) -> None:
+    def take_an_hour(_: object, __: Node) -> None:
         clock.began_at -= 3600 * 10**9
 
-    monkeypatch.setattr(own, "ready", take_an_hour)
+    monkeypatch.setattr(Bootstrapped, "ready", take_an_hour)
     async with LiveSystem(own, 1, tmp_path, random.Random(1), clock=clock) as system:
         assert system.nodes.patience_s >= 2 * 3600
         own.start_timeout_s = 1e-9

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import socket
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -38,7 +39,7 @@ class Recovering(System):
         raise NotImplementedError
 
     def ready(self, node: Node) -> bool:
-        del node
+        socket.create_connection((node.host, node.port())).close()
         self.refusals_left -= self.refusals_left > 0
         return self.refusals_left == 0
 

@@ -14,6 +14,7 @@ from typing import Final, assert_never
 import numpy as np
 
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.search.compiled import kernel
 from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
@@ -59,7 +60,6 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     with_known,
     with_steps,
 )
-from hearsay.checker.verdict import Cause
 from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 

@@ -217,7 +217,7 @@ def test_a_wrong_file_or_option_exits_2_and_leaves_nothing(tmp_path: Path) -> No
 
 def test_ci_is_told_why_a_campaign_could_not_run(tmp_path: Path) -> None:
     file = written(tmp_path, 'known = "known.toml"\n' + SIMULATED)
-    (tmp_path / "known.toml").write_text('[[known]]\nfinding = "a: b"\nreason = " "\n')
+    (tmp_path / "known.toml").write_text('[[known]]\nsignature = "a: b"\nreason = " "\n')
     step, cases = tmp_path / "step.md", tmp_path / "new" / "junit.xml"
     step.write_text("earlier\n")
     outputs = ("--markdown", step, "--junit", cases, "--store", tmp_path / "runs")

@@ -1,0 +1,89 @@
+"""The reasons why a run or a campaign is neither valid nor invalid, and the table that rules them.
+
+Whoever doubts, excuses or gives up a run names a ``Cause``.  Only ``RULES`` says what follows.
+``hearsay docs verdicts`` shows the table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from hearsay.base.errors import ExitCode
+
+
+class Cause(Enum):
+    """The reason why a check could not decide."""
+
+    CHECKER_CRASHED = "checker crashed"
+    NOT_RUN = "could not run"
+    SIDE_EFFECT = "possible side effect"
+    NOT_SERVING = "not serving"
+    INTERRUPTED = "interrupted"
+    TIME_LIMIT = "time limit"
+    MEMORY_LIMIT = "memory limit"
+    INCOMPLETE_EVIDENCE = "incomplete evidence"
+    NOTHING_TO_CHECK = "nothing to check"
+    FEW_ANSWERS = "few answers"
+    NO_FAILOVER = "no failover"
+    NO_EFFECT = "no effect"
+    LITTLE_TESTED = "too little tested"
+    SELF_TEST_FAILED = "self-test failed"
+
+
+class Tolerance(Enum):
+    """The runs in which a campaign tolerates a cause, from the fewest to the most."""
+
+    NEVER = 0
+    IN_RANDOM_RUNS = 1
+    """Nobody asked for such a run, and a harsh mix of faults leaves little to check."""
+    IN_ANY_RUN = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """What a cause means, and the exit code of its run and, unless tolerated, of its campaign."""
+
+    meaning: str
+    exit_code: ExitCode = ExitCode.INCONCLUSIVE
+    tolerance: Tolerance = Tolerance.NEVER
+
+
+RULES: Final[Mapping[Cause, Rule]] = {
+    Cause.CHECKER_CRASHED: Rule("A checker raised an exception.", ExitCode.ENVIRONMENT),
+    Cause.NOT_RUN: Rule(
+        "The system did not start, or Hearsay lost control of it.", ExitCode.ENVIRONMENT
+    ),
+    Cause.SIDE_EFFECT: Rule(
+        "A node died, logged an alarm, hung or was late, and Hearsay may have caused that."
+    ),
+    Cause.NOT_SERVING: Rule(
+        "Calls failed at the end; but they never worked, or could not be tried until the time-out."
+    ),
+    Cause.INTERRUPTED: Rule("A signal or a time limit ended it before recovery was checked."),
+    Cause.TIME_LIMIT: Rule("A check ran out of time."),
+    Cause.MEMORY_LIMIT: Rule("A check ran out of memory."),
+    Cause.INCOMPLETE_EVIDENCE: Rule("The records lack something that a check needs."),
+    Cause.NOTHING_TO_CHECK: Rule(
+        "Too few answers showed anything.", tolerance=Tolerance.IN_RANDOM_RUNS
+    ),
+    Cause.FEW_ANSWERS: Rule(
+        "Too many calls got no definite answer.", tolerance=Tolerance.IN_RANDOM_RUNS
+    ),
+    Cause.NO_FAILOVER: Rule(
+        "Faults stopped or isolated the leader, but no other node took over.",
+        tolerance=Tolerance.IN_ANY_RUN,
+    ),
+    Cause.NO_EFFECT: Rule("No fault took effect.", tolerance=Tolerance.IN_ANY_RUN),
+    Cause.LITTLE_TESTED: Rule(
+        "A campaign tolerated too many runs, made no live or no simulated run, or saw no failover."
+    ),
+    Cause.SELF_TEST_FAILED: Rule("A campaign's checkers missed the bug of its self-test."),
+}
+
+
+def by_severity(cause: Cause) -> tuple[int, int]:
+    """Return a key that sorts the worst causes first, so that a tolerated one hides no other."""
+    return -RULES[cause].exit_code, RULES[cause].tolerance.value

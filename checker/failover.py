@@ -1,0 +1,74 @@
+"""Check that faults on the leader made another node take over: else failover was not tested."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
+from typing import Final
+
+from msgspec import UNSET, Struct
+
+from hearsay.base.names import SECOND
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Settled
+from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
+from hearsay.histories.quantities import format_count
+
+LONG_NS: Final = 10 * SECOND
+OFTEN: Final = 5
+"""A single run must show a failover if it has tried for ``LONG_NS`` at once, or this often."""
+
+
+class FailoverAttempt(Struct, frozen=True, kw_only=True):
+    """A fault that stopped the leader or cut it off.
+
+    Attributes:
+        has_failed_over: True if another node took over before the fault ended.
+        duration_ns: The time until then; or else the length of the fault.
+        is_replaced: True if another node led at the next fault, or at the end of the run.
+    """
+
+    kind: str
+    has_failed_over: bool
+    duration_ns: int
+    is_replaced: bool = False
+
+
+def attempts_of(events: Sequence[Event], nodes: Collection[str]) -> Iterator[FailoverAttempt]:
+    """Yield the attempts in the live run with this journal."""
+    ends = {it.fault: it for it in events if isinstance(it, FaultEnded) and it.effect is not False}
+    with_leader = [it for it in events if isinstance(it, FaultBegan | Settled) and it.leader]
+    for began, following in pairwise((*with_leader, None)):
+        if isinstance(began, FaultBegan) and began.fault in ends and deposes(began, nodes):
+            ended = ends[began.fault]
+            yield FailoverAttempt(
+                kind=began.kind,
+                has_failed_over=ended.successor is not UNSET,
+                duration_ns=ended.failover_ns or ended.time - began.time,
+                is_replaced=following is not None and following.leader != began.leader,
+            )
+
+
+def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
+    """Return the verdict on a paced run that tried for long or often in vain; else ``None``."""
+    has_tried = len(attempts) >= OFTEN or any(it.duration_ns >= LONG_NS for it in attempts)
+    message = missing_failover(attempts)
+    return Inconclusive(Cause.NO_FAILOVER, message) if has_tried and message else None
+
+
+def missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
+    """Say that ``attempts`` caused no failover, and what to do; "" if they did, or are none."""
+    # A leader that hands over as it ends does not show that the others would notice its failure.
+    attempts = [it for it in attempts if not effects_of(it.kind) & Effect.HANDS_OVER] or attempts
+    if not attempts or any(it.has_failed_over for it in attempts):
+        return ""
+    longest_ns = max(it.duration_ns for it in attempts)
+    if longest_ns < LONG_NS and any(it.is_replaced for it in attempts):
+        return ""  # The election has outlasted a brief fault.
+    return (
+        f"{format_count(len(attempts), 'fault')} stopped or isolated the leader, for up to"
+        f" {longest_ns / 1e9:.1f} s, but no other node took over; allow more time with"
+        " --failover-time (or a longer --fault-time), or declare automatic_failover = False in your"
+        " system's class"
+    )

@@ -1,0 +1,60 @@
+"""Size a campaign's live runs by the time that their system needs for a failover."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from statistics import median_high
+from typing import Final
+
+from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
+from hearsay.checker.failover import FailoverAttempt
+from hearsay.driver.pacing import PATIENCE_MAX
+from hearsay.histories.cluster.fault_effects import FAILURE_MODES, failure_mode
+from hearsay.nemesis.kinds import ALL
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.definition import recovery_timeout_s
+from hearsay.system_under_test.system import knows_leader
+
+FAILOVERS_PER_RUN: Final = 3
+"""A run whose length is open lasts as long as this many failovers."""
+_USUAL_WAIT_S: Final = PATIENCE_MAX / 1e9
+
+
+def sizes_for(
+    task: Task, attempts: Sequence[FailoverAttempt], *, seconds_left: float, may_lengthen: bool
+) -> dict[str, float]:
+    """Return the options that a live ``task`` needs, given the ``attempts`` so far on its system.
+
+    Until it is known how a system reacts to a failure mode, a fault waits for a failover as long as
+    the system may take to recover.  That costs a fast system nothing.
+    """
+    options = RunOptions(seed=task.seed, **task.given)
+    if options.schedule or options.fault_time or options.nodes == 1:
+        return {}
+    system = task.system()
+    modes = set(FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults))
+    if not (knows_leader(system) and system.automatic_failover and any(modes)):
+        return {}
+    wait_max_s = options.failover_time_s or recovery_timeout_s(system)
+    measured = [
+        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
+        for mode in filter(None, modes)
+    ]
+    slowest_s, room_s = max(it or 0 for it in measured), seconds_left - LIVE_OVERHEAD_S
+    wait_s = min(room_s, max(2 * slowest_s, wait_max_s if None in measured else 0))
+    sizes: dict[str, float] = {}
+    if wait_s > _USUAL_WAIT_S and not options.failover_time_s:
+        sizes["failover_time_s"] = float(math.ceil(wait_s))
+    if may_lengthen and FAILOVERS_PER_RUN * slowest_s > options.time_s:
+        # A run without room for one failover is of no use, and so had better not fit.
+        time_s = max(min(FAILOVERS_PER_RUN * slowest_s, room_s / 2), slowest_s, options.time_s)
+        sizes["time_s"] = float(math.ceil(time_s))
+    return sizes
+
+
+def _failover_s(attempts: Sequence[FailoverAttempt], wait_max_s: float) -> float | None:
+    """Return the usual time of a failover; 0 if waiting for one is useless, ``None`` if unknown."""
+    if times := [it.duration_ns / 1e9 for it in attempts if it.has_failed_over]:
+        return median_high(times)
+    return 0 if any(it.duration_ns / 1e9 >= wait_max_s for it in attempts) else None

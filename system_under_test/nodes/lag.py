@@ -1,0 +1,57 @@
+"""Find the members that have not reached the indexes that the leader had at healing.  No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Final, NamedTuple
+
+from hearsay.base.names import Nanos
+from hearsay.histories.cluster.event import Wait
+from hearsay.histories.cluster.poll import StatusPoll
+
+_FIELDS: Final = ("commit_index", "applied_index")
+
+
+class _Position(NamedTuple):
+    """A node has had this ``value`` of an index ``since`` then."""
+
+    value: int
+    since: Nanos
+
+
+class Lag:
+    """Follows the indexes in the statuses of a run.  A node that never gives one need not."""
+
+    def __init__(self) -> None:
+        self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
+        self._highest = dict.fromkeys(_FIELDS, 0)
+        self._goals: dict[str, int] = {}
+
+    def record(self, poll: StatusPoll) -> None:
+        for name, positions in self._positions.items():
+            value, known = getattr(poll.status, name), positions.get(poll.node)
+            if value is not None and (known is None or known.value != value):
+                positions[poll.node] = _Position(value, poll.answered)
+                self._highest[name] = max(self._highest[name], value)
+
+    def record_healing(self) -> None:
+        """Fix the goals.  Later entries do not count: followers may learn of them only later."""
+        self._goals = dict(self._highest)
+
+    def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
+        """Return a ``Wait`` for each of ``members`` that is behind; none before healing."""
+        return list({wait.node: wait for wait in self._waits(members, leader)}.values())
+
+    def _waits(self, members: Collection[str], leader: str | None) -> Iterator[Wait]:
+        for name, highest in self._goals.items():
+            positions = {node: it for node, it in self._positions[name].items() if node in members}
+            ahead = [positions[leader]] if leader in positions else positions.values()
+            # A deposed leader may have had entries that are gone; other checkers judge that.
+            goal = min(highest, max((it.value for it in ahead), default=0))
+            for node, (value, since) in sorted(positions.items()):
+                if value < goal:
+                    reason = (
+                        f"has been at {name.replace('_', ' ')} {value} since {since / 1e9:.3f} s,"
+                        f" but the leader had reached {goal} at healing"
+                    )
+                    yield Wait(node, (), reason, lags_since=since)

@@ -1,0 +1,35 @@
+"""The page on verdicts shows the table that decides them."""
+
+from __future__ import annotations
+
+import re
+
+from hearsay.checker.causes import RULES, Cause, Tolerance
+from tests.golden_files import GoldenFiles
+from tests.processes import ROOT
+
+PAGE = ROOT / "docs" / "verdicts.md"
+
+
+def row_of(cause: Cause) -> str:
+    rule = RULES[cause]
+    code = int(rule.exit_code)
+    run = "" if cause in (Cause.LITTLE_TESTED, Cause.SELF_TEST_FAILED) else code
+    campaign = {
+        Tolerance.NEVER: code,
+        Tolerance.IN_RANDOM_RUNS: f"tolerated in a random run with faults; else {code}",
+        Tolerance.IN_ANY_RUN: "tolerated",
+    }
+    return f"| {cause.value} | {rule.meaning} | {run} | {campaign[rule.tolerance]} |"
+
+
+def test_the_page_has_every_cause(golden: GoldenFiles) -> None:
+    head = ("| cause | meaning | a run exits with | its campaign |", "|---|---|---|---|")
+    text, count = re.subn(
+        r"(<!-- causes -->\n).*?(<!-- end -->)",
+        lambda found: "\n".join((found[1], *head, *map(row_of, Cause), "", found[2])),
+        PAGE.read_text(encoding="utf-8"),
+        flags=re.DOTALL,
+    )
+    assert count == 1
+    golden.check(PAGE, text)

@@ -1,0 +1,53 @@
+"""A campaign tolerates only runs in which the system recovered, but too little was tested."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay import JudgedRun
+from hearsay.base.names import Nanos
+from hearsay.campaign.records import CODES, NO_EFFECT
+from hearsay.campaign.work import verdict_in_campaign
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.history import History
+from hearsay.runs.options import RunOptions
+from tests.hearsay.campaign.findings import task
+
+KILL = FaultBegan(time=Nanos(1), fault=0, kind="kill", nodes=("n0",), detail="")
+OF_FAULTS = {Cause.NO_EFFECT, Cause.NO_FAILOVER}
+OF_ANSWERS = {Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS}
+
+
+def verdict_of(*causes: Cause, is_random: bool = True, has_faults: bool = True) -> str:
+    run = JudgedRun(
+        verdicts={cause.name: Inconclusive(cause, "") for cause in causes},
+        history=History(()),
+        options=RunOptions(seed=0),
+        events=(KILL,) if has_faults else (),
+    )
+    return verdict_in_campaign(run, replace(task(0, live=True), choices=0 if is_random else None))
+
+
+@pytest.mark.parametrize(
+    ("is_random", "has_faults", "tolerated"),
+    [(True, True, OF_FAULTS | OF_ANSWERS), (False, True, OF_FAULTS), (True, False, OF_FAULTS)],
+)
+def test_a_tolerated_cause_hides_no_other(
+    is_random: bool, has_faults: bool, tolerated: set[Cause]
+) -> None:
+    for causes in (*permutations(Cause, 1), *permutations(Cause, 2)):
+        verdict = verdict_of(*causes, is_random=is_random, has_faults=has_faults)
+        assert (verdict not in CODES) == tolerated.issuperset(causes), causes
+        assert (verdict == "environment") != {Cause.CHECKER_CRASHED, Cause.NOT_RUN}.isdisjoint(
+            causes
+        )
+
+
+def test_a_run_is_without_effect_only_if_nothing_else_is_amiss() -> None:
+    assert verdict_of(Cause.NO_EFFECT) == NO_EFFECT
+    assert verdict_of(Cause.NO_EFFECT, Cause.NOTHING_TO_CHECK) != NO_EFFECT

@@ -1,0 +1,113 @@
+"""After healing, a system must serve reads and changes again, and answer at every node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from itertools import cycle
+
+import pytest
+
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.checker.causes import Cause
+from hearsay.checker.liveness import check_liveness
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, signatures
+from hearsay.driver.effects import AwaitSettled, HealCluster
+from hearsay.driver.fault_times import FaultTime
+from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
+from hearsay.histories.op import ProcessId
+from hearsay.workloads.generators.base import Calls, Draws, Stagger
+from tests.hearsay.virtual_run import Run, some_options, virtual_run
+
+MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))
+Hits = Callable[[int, Call], bool]
+
+
+@dataclass(frozen=True)
+class Rename(Call):
+    pass
+
+
+def is_change(_: int, call: Call) -> bool:
+    return isinstance(call, Write | Rename)
+
+
+def run_with(
+    hits: Hits,
+    seconds: tuple[float, float] = (3, 1000),
+    *,
+    hangs: bool = False,
+    calls: Iterable[Call] = (),
+    quiet_s: int = 0,
+) -> Run:
+    """Kill a node from 3 s to 4 s and heal at 10 s; in ``seconds``, the calls that are hit fail."""
+
+    def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
+        if not (seconds[0] <= now / SECOND < seconds[1] and hits(process % 3, call)):
+            yield MS, Ok() if is_change(0, call) else Ok(None)
+        elif not hangs:
+            yield MS, Failed("busy")
+
+    options = replace(
+        some_options(), recovery_max=Nanos(60 * SECOND), quiet=Nanos(quiet_s * SECOND)
+    )
+    generator = Stagger(Nanos(20 * MS), Draws(1), Calls(calls or cycle(MIXED)))
+    faults = [FaultTime(Nanos(3 * SECOND), Nanos(SECOND))]
+    return virtual_run(generator, client, options=options, faults=faults).run()
+
+
+def found_in(run: Run) -> tuple[str, ...]:
+    return signatures({"liveness": check_liveness(run.events, {})})
+
+
+@pytest.mark.parametrize("since_s", [3, 10])
+@pytest.mark.parametrize(
+    ("hits", "hangs", "symptom"),
+    [
+        (lambda *_: True, False, "reads"),
+        (lambda *_: True, True, "reads"),
+        (lambda _, call: isinstance(call, Read), False, "reads"),
+        (is_change, False, "changes"),
+        (is_change, True, "changes"),
+        (lambda node, _: node == 1, True, "node hangs"),
+    ],
+)
+def test_what_does_not_recover_in_time_is_a_violation(
+    hits: Hits, hangs: bool, symptom: str, since_s: int
+) -> None:
+    late = run_with(hits, (since_s, 75), hangs=hangs)
+    assert found_in(late) == (f"liveness: never recovers: {symptom}",)
+    slow = run_with(hits, (since_s, 65), hangs=hangs)
+    assert isinstance(check_liveness(slow.events, {}), Valid)
+
+
+def test_the_violation_names_the_time_the_fault_and_the_setting() -> None:
+    assert isinstance(verdict := check_liveness(run_with(is_change).events, {}), Invalid)
+    for part in ("from 3.0", "kill of n0 at 3.001 s", "60 s", "recovery_timeout_s"):
+        assert part in verdict.anomalies[0].explanation
+
+
+def test_a_users_change_and_a_quiet_period_are_no_exceptions() -> None:
+    own = run_with(is_change, calls=cycle((Read("x"), Rename())))
+    quiet = run_with(is_change, quiet_s=5)
+    assert found_in(own) == found_in(quiet) == ("liveness: never recovers: changes",)
+
+
+def test_a_healthy_system_is_not_waited_for_and_is_read_before_it_is_changed() -> None:
+    run = run_with(lambda *_: False, calls=cycle((*[Write("x", 1)] * 50, Read("x"))))
+    (healed,) = run.times(HealCluster)
+    assert run.times(AwaitSettled)[0] - healed < 50 * MS
+    assert next(it.call for it in run.invoked if it.time > healed) == Read("x")
+
+
+def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
+    refusing = run_with(lambda node, _: node == 1)
+    standby = run_with(lambda node, _: node == 1, (0, 1000), hangs=True)
+    for run in (refusing, standby):
+        assert isinstance(check_liveness(run.events, {}), Valid)
+
+
+def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
+    for run in (run_with(is_change, (0, 1000)), run_with(is_change, calls=MIXED * 100)):
+        assert isinstance(verdict := check_liveness(run.events, {}), Inconclusive)
+        assert verdict.cause is Cause.NOT_SERVING

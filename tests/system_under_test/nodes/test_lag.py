@@ -1,0 +1,46 @@
+"""Members must reach the indexes that the leader had at healing, and no others."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.base.names import Nanos
+from hearsay.histories.cluster.poll import Status, StatusPoll
+from hearsay.system_under_test.nodes.lag import Lag
+
+NODES = ("n0", "n1", "n2")
+
+
+@pytest.mark.parametrize("field", ["commit_index", "applied_index"])
+@pytest.mark.parametrize(
+    ("before", "after", "leader", "lagging"),
+    [
+        ((9, 9, 2), (12, 12, 2), "n0", {"n2": 1}),
+        ((9, 9, 2), (12, 12, 3), None, {"n2": 2}),
+        ((9, 9, 2), (12, 12, None), "n0", {"n2": 1}),
+        ((9, 9, 2), (12, 9, 9), "n0", {}),
+        ((9, 9, None), (9, 9, None), "n0", {}),
+        ((9, 5, 5), (9, 6, 6), "n1", {}),
+    ],
+    ids=["stuck", "no leader", "falls silent", "later entries", "witness", "rolled back"],
+)
+def test_who_lags_and_since_when(
+    field: str,
+    before: tuple[int | None, ...],
+    after: tuple[int | None, ...],
+    leader: str | None,
+    lagging: dict[str, int],
+) -> None:
+    def record(time: Nanos, indexes: tuple[int | None, ...]) -> None:
+        for node, index in zip(NODES, indexes, strict=True):
+            status = replace(Status(), **{field: index})
+            lag.record(StatusPoll(node=node, life=1, asked=time, answered=time, status=status))
+
+    lag = Lag()
+    record(Nanos(1), before)
+    assert not lag.lagging(NODES, leader)
+    lag.record_healing()
+    record(Nanos(2), after)
+    assert {it.node: it.lags_since for it in lag.lagging(NODES, leader)} == lagging
+    assert not lag.lagging(NODES[:2], leader)
