@@ -139,7 +139,8 @@ def test_a_correct_cluster_passes_whatever_is_asked_of_it_and_goes_wrong(
         # A run this short may end before its fault finds anything to break, and an outage may
         # leave no answer to judge. Neither is the cluster's fault.
         may_lack = kind == "kill:all" or name in {"faults", "vacuity"}
-        nothing = isinstance(verdict, Inconclusive) and verdict.cause is Cause.NOTHING_TO_CHECK
+        lacking = {Cause.NO_EFFECT, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS}
+        nothing = isinstance(verdict, Inconclusive) and verdict.cause in lacking
         assert isinstance(verdict, Valid) or (may_lack and nothing), (name, verdict)
 
 

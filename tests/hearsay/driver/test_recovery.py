@@ -12,6 +12,7 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, signatures
+from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import AwaitSettled, HealCluster
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
@@ -96,7 +97,7 @@ def test_a_users_change_and_a_quiet_period_are_no_exceptions() -> None:
 def test_a_healthy_system_is_not_waited_for_and_is_read_before_it_is_changed() -> None:
     run = run_with(lambda *_: False, calls=cycle((*[Write("x", 1)] * 50, Read("x"))))
     (healed,) = run.times(HealCluster)
-    assert run.times(AwaitSettled)[0] - healed < 50 * MS
+    assert run.times(AwaitSettled)[0] - healed < 2 * RETRY_INTERVAL, "one read, then one change"
     assert next(it.call for it in run.invoked if it.time > healed) == Read("x")
 
 
