@@ -136,12 +136,15 @@ def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         when += f", and did not recover {_within(stuck.timeout_ns)}"
     else:
         when += ", but such calls could not be tried until the recovery time-out"
+    details = [f"the last calls ended with: {reason}" for reason in reasons]
+    if any(reason.startswith("no answer in") for reason in reasons):
+        details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",
         symptom=stuck.service or "node hangs",
         source=SOURCE,
         explanation=f"{who} {what} {when}",
-        details=tuple(f"the last calls ended with: {reason}" for reason in reasons),
+        details=tuple(details),
         at=stuck.time,
         since=stuck.since,
         nodes=tuple(nodes),

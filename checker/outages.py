@@ -105,7 +105,8 @@ class Impact(Struct, frozen=True, kw_only=True):
         return (
             f"{format_count(self.faults, 'fault')}, "
             + (f"{format_count(self.failovers, 'failover')}, " if has_leader else "")
-            + f"{format_count(self.restarts, 'restart')}; {self.served_during:,} calls served"
+            + f"{format_count(self.restarts, 'restart')};"
+            f" {format_count(self.served_during, 'call')} served"
             f" during faults and {self.served_between:,} between" + self.longest_stall
         )
 

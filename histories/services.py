@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, TypeAlias, get_args
 
+from hearsay.base.names import SECOND
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -24,6 +25,11 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 Service: TypeAlias = Literal["reads", "changes"]
+
+HANG_MIN_NS: Final = SECOND // 2
+"""A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
+CONNECT_HUNG: Final = "no connection within"
+"""How the reason of a ``Failed`` begins if the node has left the client waiting to connect."""
 
 _STOCK: Final = frozenset(get_args(StockCall))
 _READS: Final = frozenset({Read, Contains, Poll, ListCommitted})

@@ -14,14 +14,12 @@ from typing import Final, TypeAlias
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.driver.in_flight import CallInFlight
-from hearsay.histories.call import Indeterminate, Ok, Outcome
+from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import Stuck
 from hearsay.histories.op import FOREVER
-from hearsay.histories.services import Service, ServiceClassifier
+from hearsay.histories.services import CONNECT_HUNG, HANG_MIN_NS, Service, ServiceClassifier
 
 GRACE_NS: Final = SECOND
-HANG_MIN_NS: Final = SECOND // 2
-"""A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
 FAILURES_MIN: Final = 10
 """Fewer failures in a row say nothing, unless they go on until the recovery time-out."""
 
@@ -60,6 +58,8 @@ class Recovery:
         if (service := self._classifier.classify(call.call, outcome)) is not None:
             self._record(service, call.op, invoked, now, is_served=type(outcome) is Ok)
         hangs = type(outcome) is Indeterminate and now >= min(call.deadline, invoked + HANG_MIN_NS)
+        # An attempt to connect outlives the call that began it, so it can fail a later one at once.
+        hangs |= type(outcome) is Failed and outcome.reason.startswith(CONNECT_HUNG)
         self._record(node, call.op, invoked, now, is_served=not hangs)
         # Some standbys ignore calls, and after a failover another node is the standby.
         if hangs and self._records[node].served_op < 0 and call.op < self._first_op_after_fault:

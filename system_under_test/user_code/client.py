@@ -30,6 +30,7 @@ from hearsay.histories.call import (
     answers_with,
     fields_of,
 )
+from hearsay.histories.services import CONNECT_HUNG, HANG_MIN_NS
 from hearsay.histories.values import freeze_outcome, respelling, set_fields
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import Client
@@ -206,16 +207,19 @@ class GuardedClient(OperationClient):
     async def _connect(self) -> Failed | Raised | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
         seconds = self._system.system.clients.connect_timeout_s
+        began_ns = monotonic_ns()
         try:
             async with asyncio.timeout(seconds):
                 self._client = await self._system.connect(self._node, self._nodes, self._thread)
         except TimeoutError:
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
-            return Failed(f"no connection within {seconds:g} s")
+            return Failed(f"{CONNECT_HUNG} {seconds:g} s")
         except Raised as error:
             if isinstance(error.__cause__, Exception) and not error.is_mistake:
-                return Failed(f"no connection: {error.__cause__}".rstrip(": "))
+                has_hung = monotonic_ns() - began_ns >= HANG_MIN_NS
+                what = f"{CONNECT_HUNG} the client's time limit" if has_hung else "no connection"
+                return Failed(f"{what}: {error.__cause__}".rstrip(": "))
             return error
         self._start = self._system.starter(self._client.call, self._thread)
         self._attributes = getattr(self._client, "__dict__", {})

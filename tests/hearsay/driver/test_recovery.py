@@ -17,6 +17,7 @@ from hearsay.driver.effects import AwaitSettled, HealCluster
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.op import ProcessId
+from hearsay.histories.services import CONNECT_HUNG
 from hearsay.workloads.generators.base import Calls, Draws, Stagger
 from tests.hearsay.virtual_run import Run, some_options, virtual_run
 
@@ -38,6 +39,7 @@ def run_with(
     seconds: tuple[float, float] = (3, 1000),
     *,
     hangs: bool = False,
+    reason: str = "busy",
     calls: Iterable[Call] = (),
     quiet_s: int = 0,
 ) -> Run:
@@ -47,7 +49,7 @@ def run_with(
         if not (seconds[0] <= now / SECOND < seconds[1] and hits(process % 3, call)):
             yield MS, Ok() if is_change(0, call) else Ok(None)
         elif not hangs:
-            yield MS, Failed("busy")
+            yield MS, Failed(reason)
 
     options = replace(
         some_options(), recovery_max=Nanos(60 * SECOND), quiet=Nanos(quiet_s * SECOND)
@@ -106,6 +108,11 @@ def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
     standby = run_with(lambda node, _: node == 1, (0, 1000), hangs=True)
     for run in (refusing, standby):
         assert isinstance(check_liveness(run.events, {}), Valid)
+
+
+def test_a_connection_that_times_out_is_no_refusal() -> None:
+    run = run_with(lambda node, _: node == 1, reason=f"{CONNECT_HUNG} 5 s")
+    assert found_in(run) == ("liveness: never recovers: node hangs",)
 
 
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
