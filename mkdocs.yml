@@ -88,6 +88,7 @@ nav:
       - Write-ups of bugs:
           - findings/nats.md
           - findings/nats_slow_catchup.md
+          - findings/patroni.md
           - findings/pysyncobj.md
           - findings/valkey.md
           - findings/zookeeper.md

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from tests.databases.record import Finding, Record, Server, system_of
+from tests.databases.record import Finding, Record, Server, Sighting, system_of
 from tests.tidy.source_tree import ROOT
 
 PAGE: Final = ROOT / "docs" / "track-record.md"
@@ -28,10 +28,14 @@ def pages_of(record: Record) -> dict[Path, str]:
     for finding in record.finding:
         parts.setdefault(_page_of(finding), []).extend(_details(record, finding))
     for seen in record.sighting:
-        if seen.group != "new":
+        if not _has_write_up(seen):
             page = next(_page_of(it) for it in record.finding if it.server == seen.server)
             parts[page].append(f"Also seen: {seen.title} ({seen.source}). Command: {seen.repeat}.")
     return {page: _filled(page, paragraphs) for page, paragraphs in parts.items()}
+
+
+def _has_write_up(seen: Sighting) -> bool:
+    return "](findings/" in seen.source
 
 
 def _filled(page: Path, paragraphs: Iterable[str]) -> str:
@@ -55,7 +59,7 @@ def _overview(record: Record) -> Iterator[str]:
         rows += [
             (one.server, one.title, one.source, one.repeat)
             for one in record.sighting
-            if one.group == group == "new"
+            if one.group == group and _has_write_up(one)
         ]
         lines = (f"| {record.servers[key].name} | {' | '.join(cells)} |" for key, *cells in rows)
         yield f"## {heading}"
