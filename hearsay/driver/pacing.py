@@ -144,23 +144,26 @@ class Pacer:
         else:
             began = seen.active.get(fault)
             waits = bool(began and began.kind not in self._ignored and not self._has_reacted(fault))
-        if not waits or seen.is_hopeless:
-            return planned + self._delay
-        return max(planned + self._delay, seen.since + self._wait_max())
+        due = planned + self._delay
+        if waits and not seen.is_hopeless:
+            due = max(due, seen.since + self._wait_max())
+        # At the time limit, the faults that have not begun make way for the end of an active one.
+        return min(due, self._options.time_limit + 1) if begins else due
 
     @property
     def prolongs_run(self) -> bool:
-        """Return whether the next step ends a fault whose failover may outlast the time limit."""
-        if not (self._options.failover_max and self._steps):
-            return False
-        (_, begins, fault), seen = self._steps[0], self._reactions
-        return not begins and fault in seen.active and seen.deposes(fault)
+        """Return whether a fault is active whose failover may outlast the time limit."""
+        return any(map(self._ends_failover, self._steps))
+
+    def _ends_failover(self, step: _Step) -> bool:
+        is_active = not step.begins and step.fault in self._reactions.active
+        return is_active and self._options.failover_max > 0 and self._reactions.deposes(step.fault)
 
     def _wait_max(self) -> int:
         seen, options = self._reactions, self._options
         ceiling = options.failover_max or PATIENCE_MAX
         usual = min(ceiling, max(PATIENCE_MIN, 2 * seen.slowest or ceiling))
-        if self.prolongs_run:
+        if self._ends_failover(self._steps[0]):
             # A quick failover after a kill says nothing about the one after a partition.
             is_known = failure_mode(seen.active[self._steps[0].fault].kind) in seen.failure_modes
             return max(usual if is_known else ceiling, options.reaction_max)

@@ -117,6 +117,14 @@ def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     assert run.successors() == ["n1" if election_s < 60 else UNSET]
 
 
+def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> None:
+    faults = [replace(fault, duration=Nanos(5 * SECOND)) for fault in dense()[:2]]
+    run = cluster(faults, failover_max=60 * SECOND)
+    run.election = 40 * SECOND
+    run.run()
+    assert (list(map(round, run.lengths_s())), run.successors()) == ([40], ["n1"])
+
+
 def test_a_fault_that_begins_late_keeps_its_duration() -> None:
     faults = [FaultTime(Nanos(at * SECOND), Nanos(8 * SECOND)) for at in (1, 10, 19)]
     run = cluster(faults, keeps_durations=True)
