@@ -39,7 +39,7 @@ from hearsay.nemesis.faults.disk import TearLog, is_damage
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in
 from hearsay.nemesis.supported import catalogue_of
-from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, settings_in, stock_name, workload_of, workloads_of
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.definition import variants_of, with_settings
@@ -184,7 +184,8 @@ class _Survey:
 
     def _of_clients(self) -> dict[str, tuple[str, ...]]:
         usual, entry = self._options.operation_timeout_ms, SYSTEMS.get(self._options.system)
-        timeouts = [max(usual, LONG_TIMEOUT_MS), usual, min(usual, OPTIONS[TIMEOUT].default)]
+        # With less time than its own default, a slow system would seem to hang.
+        timeouts = [max(usual, LONG_TIMEOUT_MS), usual]
         if _IMPATIENT & self._options.workload_options.keys():
             timeouts = [usual]
         contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
