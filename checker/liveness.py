@@ -89,14 +89,7 @@ def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck |
     unsettled = [event for event in events if isinstance(event, Settled) and not event.settled]
     yield from (event for event in unsettled if _lagging(event) or not has_dead_node)
     if not has_dead_node and all(map(_lagging, unsettled)):
-        stuck = [event for event in events if isinstance(event, Stuck)]
-        # If nothing is served, that is one failure, and not one for each service and node.
-        yield from sorted(stuck, key=_most_telling)[:1]
-
-
-def _most_telling(event: Stuck) -> tuple[bool, int]:
-    is_proven = event.had_served and event.timeout_ns
-    return not is_proven, ("reads", "changes", None).index(event.service)
+        yield from (event for event in events if isinstance(event, Stuck))
 
 
 def _death(death: NodeDied) -> Anomaly:
@@ -128,7 +121,7 @@ def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     nodes = sorted({it.node for it in failed if it.node}, key=by_number)
     reasons = dict.fromkeys(it.outcome.reason for it in failed if not isinstance(it.outcome, Ok))
     who = join_names(nodes) if nodes else "the system"
-    what = f"served no {stuck.service}" if stuck.service else "answered no calls"
+    what = f"{'served' if stuck.service else 'answered'} no {stuck.calls}"
     when = f"from {seconds(stuck.since)} on{_after_fault(events, stuck.since)}"
     if not stuck.had_served:
         when = f"in the whole run: {next(iter(reasons), '')}"
@@ -141,7 +134,7 @@ def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",
-        symptom=stuck.service or "node hangs",
+        symptom="some keys" if stuck.key else stuck.service or "node hangs",
         source=SOURCE,
         explanation=f"{who} {what} {when}",
         details=tuple(details),
@@ -185,7 +178,9 @@ def _after_fault(events: Iterable[Event], time: int) -> str:
     if not began:
         return ""
     target = f" of {join_names(began[-1].nodes)}" if began[-1].nodes else ""
-    return f", after {began[-1].kind}{target} at {seconds(began[-1].time)}"
+    # A fault is recorded when it is confirmed, which can be a little later than its first effect.
+    relation = "after" if began[-1].time <= time else "with the"
+    return f", {relation} {began[-1].kind}{target} at {seconds(began[-1].time)}"
 
 
 def _symptom(death: NodeDied) -> str:

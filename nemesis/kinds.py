@@ -470,7 +470,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         "nodes are removed and added again, and leadership is transferred", _membership_changes
     ),
     "membership:remove": FaultKind("nodes are removed from the cluster, and added again"),
-    "membership:transfer": FaultKind("leadership is handed to another node", always(*_TRANSFERS)),
+    "membership:transfer": FaultKind(
+        "leadership is handed to another node; that counts only if the leader changes",
+        always(*_TRANSFERS),
+    ),
     "membership:replace": FaultKind(
         "machines are replaced by empty ones",
         always(ReplaceNode(Leader()), ReplaceNode(Follower())),

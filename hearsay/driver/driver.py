@@ -19,8 +19,9 @@ Laws:
     the system serves again (see ``Recovery``), the cluster settles, the final reads are made at
     every node, the cluster settles again.  ``recovery_max`` limits the time from healing to the
     final reads; the second settling gets it anew if the first has succeeded.  Final reads are
-    started for at most ``final_max``, and may then finish or time out.  A ``quiet`` period without
-    any call comes before the first settling; then only what was failing must serve again.
+    started for at most ``final_max``, and may then finish or time out; they are repeated, within
+    ``recovery_max``, while no node serves some key.  A ``quiet`` period without any call comes
+    before the first settling; then only what was failing must serve again.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
@@ -72,7 +73,7 @@ from hearsay.driver.fault_times import FaultTime, FaultTimes
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.pacing import Pacer, Reactions
-from hearsay.driver.recovery import Duty, Recovery
+from hearsay.driver.recovery import CallsAtNode, Duty, Recovery, UnreadKeys
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
     Completed,
@@ -98,9 +99,11 @@ from hearsay.workloads.generators.base import (
     Generator,
     Invoke,
     Pending,
+    Phases,
     Step,
     redrawn,
 )
+from hearsay.workloads.generators.combinators import Sleep
 
 RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""
@@ -164,7 +167,9 @@ class Driver:
             self._pacer = Pacer(faults, self._reactions, options)
         self._times = FaultTimes(() if self._pacer else faults)
         self._recovery = Recovery(options.operation_timeout)
-        self._recover_by = FOREVER
+        self._unread = UnreadKeys(options.operation_timeout)
+        self._recover_by = self._round_began = FOREVER
+        self._is_stuck = False
         self._read_probes: Generator = Calls(())
         """The final generator, whose first call tests for recovery; it is never advanced."""
         self._probing: set[ProcessId] = set()
@@ -487,7 +492,7 @@ class Driver:
                 self._run_recovering(over)
             case Phase.CATCHING_UP:
                 if (over or self._step_done) and not self._in_flight:
-                    self._last_reads_from = self._now
+                    self._last_reads_from = self._round_began = self._now
                     shortened = None if self._has_read else self._dead_node_timeout
                     duration = shortened or self._options.final_max
                     self._enter(Phase.FINAL, Nanos(self._now + duration))
@@ -536,8 +541,9 @@ class Driver:
         if may_learn_more and not over and not self._recovery.is_proven:
             return
         timeout_ns = self._options.recovery_max if self._now >= self._recover_by else 0
-        for event in self._recovery.stuck(self._now, timeout_ns):
+        if (event := self._recovery.stuck(self._now, timeout_ns)) is not None:
             self._journal(event)
+            self._is_stuck = True
         if self._recovery.is_proven and not over:
             self._note("recovered")
         if self._options.quiet:
@@ -551,16 +557,28 @@ class Driver:
             self._invoke_what_is_due()
         if self._in_flight or not (over or self._exhausted):
             return
-        if over or self._first_node + options.concurrency >= options.nodes_count:
-            self._await_settled(Phase.SETTLING, options.recovery_max if self._caught_up else 0)
+        if not over and self._first_node + options.concurrency < options.nodes_count:
+            # There are fewer workers than nodes, so they move on.
+            self._read_again(self._first_node + options.concurrency, Nanos(0))
             return
-        # There are fewer workers than nodes, so they move on and read everything once more.
-        self._first_node += options.concurrency
-        for _ in range(options.concurrency):
+        if self._recovery.has_served_reads and not (self._dead_node_timeout or self._is_stuck):
+            if event := self._unread.stuck(self._now, self._recover_by, options.recovery_max):
+                self._journal(event)
+            elif self._unread.any_failed_since(self._round_began):
+                self._round_began = Nanos(self._now + RETRY_INTERVAL)
+                self._phase_over = Nanos(self._round_began + options.final_max)
+                self._read_again(0, RETRY_INTERVAL)
+                return
+        self._await_settled(Phase.SETTLING, options.recovery_max if self._caught_up else 0)
+
+    def _read_again(self, first_node: int, pause: Nanos) -> None:
+        """Make the final reads once more, with new clients at the nodes from ``first_node`` on."""
+        self._first_node = first_node
+        for _ in range(self._options.concurrency):
             self._replace(self._free.popleft())
         self._exhausted = False
-        self._generator = self._new_final_generator()
-        self._run_final(over)
+        self._generator = Phases((Sleep(pause), self._new_final_generator()))
+        self._run_final(over=False)
 
     def _await_settled(self, phase: Phase, duration: int) -> None:
         until = Nanos(self._now + max(0, duration))
@@ -689,8 +707,11 @@ class Driver:
 
     def _probe(self, awaited: Collection[Duty]) -> None:
         """Test for recovery with the first of the final reads, or the workload's next call."""
-        awaits_service = "reads" in awaited or "changes" in awaited
-        free = [it for it in self._free if awaits_service or self._contact(it) in awaited]
+        nodes = {it.node for it in awaited if isinstance(it, CallsAtNode)}
+        needs_workload = any(isinstance(it, str) or it.function for it in awaited)
+        free = [it for it in self._free if self._contact(it) in nodes]
+        if needs_workload:
+            free += [it for it in self._free if self._contact(it) not in nodes]
         if not free:
             return
         # Reads go first, since changes would overwrite the evidence of a loss.  But some systems
@@ -699,13 +720,15 @@ class Driver:
         awaits_read = "reads" in awaited and not self._has_read
         reads_first = awaits_read and not (is_late and self._op % 2)
         read, _ = self._ask(self._read_probes, free)
-        if not isinstance(read, Invoke) or (awaits_service and not reads_first):
+        if not isinstance(read, Invoke) or (needs_workload and not reads_first):
             step, self._generator = self._ask(self._generator, free)
             if isinstance(step, Invoke):
                 self._dispatch(step)
             if not isinstance(step, Exhausted):
                 return
-        if isinstance(read, Invoke) and (awaits_read or any(type(it) is int for it in awaited)):
+        if isinstance(read, Invoke) and (
+            awaits_read or any(CallsAtNode(it) in awaited for it in nodes)
+        ):
             self._probing.add(read.process)
             self._dispatch(read)
         else:
@@ -760,6 +783,7 @@ class Driver:
         else:
             self._free.append(process)
         self._recovery.record_call(waiting, self._contact(process), outcome, self._now)
+        self._unread.record_call(waiting, outcome, self._now, is_final=self._phase is Phase.FINAL)
         if isinstance(outcome, Ok):
             self._reactions.succeeded(waiting.op, self._now - self._start)
             if self._phase is Phase.RECOVERING:

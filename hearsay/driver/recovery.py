@@ -1,8 +1,11 @@
-"""Track what a system must do again after healing: serve reads, serve changes, answer at each node.
+"""Track what a system must do again after healing.
 
-Each of these *duties* is *proven* by a call that began after healing, and is *failing* if its last
-calls did not succeed.  The driver waits for a failing duty until the recovery time-out.  For any
-other it waits only ``GRACE_NS``, since the workload may have no such calls left.
+``Recovery`` has its *duties*: serve reads, serve changes, and let no kind of call hang at any node.
+A duty is *proven* by a call that began after healing, and is *failing* if its last calls did not
+succeed.  The driver waits for a failing duty until the recovery time-out.  For any other it waits
+at most ``GRACE_NS``, since the workload may have no such calls left.
+
+``UnreadKeys`` follows the final reads, which show whether all of the data is served.
 """
 
 from __future__ import annotations
@@ -10,21 +13,33 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.driver.in_flight import CallInFlight
-from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome
+from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, function_of, key_of
 from hearsay.histories.cluster.event import Stuck
+from hearsay.histories.ending import steps_of
 from hearsay.histories.op import FOREVER
 from hearsay.histories.services import CONNECT_HUNG, HANG_MIN_NS, Service, ServiceClassifier
+from hearsay.workloads.generators.final_reads import TRIES_MAX
 
 GRACE_NS: Final = SECOND
 FAILURES_MIN: Final = 10
 """Fewer failures in a row say nothing, unless they go on until the recovery time-out."""
+OTHER_CALLS_MAX: Final = 200
+"""After this many other calls, the workload is taken to have no more of a kind that has hung."""
 
-Duty: TypeAlias = Service | int
-"""A service, or the number of a node that clients contact."""
+
+class CallsAtNode(NamedTuple):
+    """The calls to the node with this number: all of them, or else those of one kind."""
+
+    node: int
+    function: str = ""
+    is_read: bool = False
+
+
+Duty: TypeAlias = Service | CallsAtNode
 
 
 @dataclass(slots=True)
@@ -36,6 +51,10 @@ class _Record:
     failing_since: Nanos = FOREVER
     failed_at: Nanos = FOREVER
 
+    def add_failure(self, op: int, invoked: Nanos, now: Nanos) -> None:
+        self.failed_ops.append(op)
+        self.failing_since, self.failed_at = min(self.failing_since, invoked), now
+
 
 class Recovery:
     """What the calls of one run say about each duty."""
@@ -46,24 +65,29 @@ class Recovery:
         self._records: dict[Duty, _Record] = defaultdict(_Record)
         self._first_op_after_fault: int = FOREVER
         self._first_op_after_healing: int = FOREVER
-        self._grace_ns = self._progressed_at = 0
-        self._hangs_by_design = False
+        self._grace_ns = self._progressed_at = self._calls_count = 0
+        self._hung_at_count: dict[CallsAtNode, int] = {}
+        self._hangs_before_faults: dict[CallsAtNode, bool] = {}
 
     def record_fault(self, next_op: int) -> None:
         self._first_op_after_fault = min(self._first_op_after_fault, next_op)
 
     def record_call(self, call: CallInFlight, node: int, outcome: Outcome, now: Nanos) -> None:
         """Record the end of a call whose client contacts the node with the number ``node``."""
+        self._calls_count += 1
         invoked = Nanos(call.deadline - self._operation_timeout)
         if (service := self._classifier.classify(call.call, outcome)) is not None:
             self._record(service, call.op, invoked, now, is_served=type(outcome) is Ok)
         hangs = type(outcome) is Indeterminate and now >= min(call.deadline, invoked + HANG_MIN_NS)
         # An attempt to connect outlives the call that began it, so it can fail a later one at once.
         hangs |= type(outcome) is Failed and outcome.reason.startswith(CONNECT_HUNG)
-        self._record(node, call.op, invoked, now, is_served=not hangs)
-        # Some standbys ignore calls, and after a failover another node is the standby.
-        if hangs and self._records[node].served_op < 0 and call.op < self._first_op_after_fault:
-            self._hangs_by_design = True
+        kind = CallsAtNode(node, function_of(call.call), service == "reads")
+        for duty in (CallsAtNode(node), kind):
+            if call.op < self._first_op_after_fault and self._hangs_before_faults.get(duty, True):
+                self._hangs_before_faults[duty] = hangs
+            self._record(duty, call.op, invoked, now, is_served=not hangs)
+        if hangs:
+            self._hung_at_count[kind] = self._calls_count
 
     def begin(self, next_op: int, now: Nanos, *, only_failing: bool) -> None:
         """Let only calls from ``next_op`` on prove a duty."""
@@ -73,22 +97,41 @@ class Recovery:
     def awaited(self, now: Nanos) -> set[Duty]:
         """Return the duties for which more calls are needed."""
         has_time = now < self._progressed_at + self._grace_ns
-        return {duty for duty, record in self._unproven() if record.failed_ops or has_time}
+        oldest = self._calls_count - OTHER_CALLS_MAX
+        lapsed = {kind for kind, count in self._hung_at_count.items() if count < oldest}
+        return {duty for duty, record in self._unproven() if record.failed_ops or has_time} - lapsed
 
     @property
     def is_proven(self) -> bool:
         return not any(self._unproven())
 
-    def stuck(self, now: Nanos, timeout_ns: int) -> Iterator[Stuck]:
-        """Yield the failing duties; ``timeout_ns`` is the time that they had, or 0 if cut short."""
+    @property
+    def has_served_reads(self) -> bool:
+        return "reads" in self._records and self._records["reads"].served_op >= 0
+
+    def stuck(self, now: Nanos, timeout_ns: int) -> Stuck | None:
+        """Return the event for the broadest failing duty, if one fails: the others follow from it.
+
+        ``timeout_ns`` is the time that the duties had, or 0 if it was cut short.
+        """
+
+        def rank(event: Stuck) -> tuple[bool, int, str]:
+            is_certain = event.had_served and event.timeout_ns
+            return not is_certain, ("reads", "changes", None).index(event.service), event.function
+
+        return min(self._failing(now, timeout_ns), key=rank, default=None)
+
+    def _failing(self, now: Nanos, timeout_ns: int) -> Iterator[Stuck]:
         lately = now - timeout_ns // 4 - self._operation_timeout
         for duty, record in self._unproven():
+            function = duty.function if isinstance(duty, CallsAtNode) else ""
             was_tried = max(record.failed_ops, default=-1) >= self._first_op_after_healing
             is_overdue = bool(timeout_ns) and was_tried and record.failed_at >= lately
-            if is_overdue or len(record.failed_ops) == FAILURES_MIN:
+            if is_overdue or (not function and len(record.failed_ops) == FAILURES_MIN):
                 yield Stuck(
                     time=now,
-                    service=None if isinstance(duty, int) else duty,
+                    service=None if isinstance(duty, CallsAtNode) else duty,
+                    function=function,
                     since=record.failing_since,
                     ops=tuple(sorted(record.failed_ops)),
                     had_served=record.served_op >= 0,
@@ -105,14 +148,58 @@ class Recovery:
             record.served_op, record.failing_since = op, FOREVER
             record.failed_ops.clear()
         else:
-            record.failed_ops.append(op)
-            record.failing_since, record.failed_at = min(record.failing_since, invoked), now
+            record.add_failure(op, invoked, now)
 
     def _unproven(self) -> Iterator[tuple[Duty, _Record]]:
+        # Some standbys ignore calls, and after a failover another node is the standby.
+        ignored = {duty.function for duty, hangs in self._hangs_before_faults.items() if hangs}
         for duty, record in self._records.items():
-            if isinstance(duty, int):
-                is_due = record.served_op >= 0 and not self._hangs_by_design
+            if isinstance(duty, CallsAtNode):
+                is_due = record.served_op >= 0 and ignored.isdisjoint(("", duty.function))
+                # To try every kind of call at every node would make healthy runs longer.
+                is_due &= not duty.function or bool(record.failed_ops)
             else:  # Without a fault, what has never worked has nothing to recover from.
                 is_due = record.served_op >= 0 or self._first_op_after_fault < FOREVER
             if is_due and record.served_op < self._first_op_after_healing:
                 yield duty, record
+
+
+class UnreadKeys:
+    """The keys that were served during a run, but whose final reads have all failed so far."""
+
+    def __init__(self, operation_timeout: Nanos) -> None:
+        self._operation_timeout = operation_timeout
+        self._due: set[str] = set()
+        self._failing: dict[str, _Record] = defaultdict(_Record)
+
+    def record_call(
+        self, call: CallInFlight, outcome: Outcome, now: Nanos, *, is_final: bool
+    ) -> None:
+        keys = map(key_of, steps_of(call.call))
+        if is_final:
+            for key in filter(self._due.__contains__, keys):
+                if type(outcome) is Ok:
+                    self._due.remove(key)
+                    self._failing.pop(key, None)
+                else:
+                    invoked = Nanos(call.deadline - self._operation_timeout)
+                    self._failing[key].add_failure(call.op, invoked, now)
+        elif type(outcome) is Ok:
+            self._due.update(keys)
+
+    def any_failed_since(self, time: Nanos) -> bool:
+        return any(record.failed_at >= time for record in self._failing.values())
+
+    def stuck(self, now: Nanos, deadline: Nanos, timeout_ns: int) -> Stuck | None:
+        """Return the event for the first key that still failed at ``deadline``, if one did."""
+        for key, record in self._failing.items():
+            if record.failed_at >= deadline and len(record.failed_ops) >= TRIES_MAX:
+                return Stuck(
+                    time=now,
+                    service="reads",
+                    key=key,
+                    since=record.failing_since,
+                    ops=tuple(sorted(record.failed_ops)),
+                    timeout_ns=timeout_ns,
+                )
+        return None

@@ -139,7 +139,9 @@ class Stuck(Struct, frozen=True, kw_only=True, tag_field="event", tag="stuck", o
     """Calls still failed when the run stopped waiting for the healed system to recover.
 
     Attributes:
-        service: The calls that failed; ``None`` if all calls to one node hung.
+        service: The calls that failed; ``None`` if calls to one node hung.
+        function: If not empty, only the calls of this function hung there.
+        key: If not empty, only the final reads of some keys failed, such as this one.
         since: When the first of them began.
         ops: The last few of them.
         had_served: False if such calls have never succeeded.
@@ -149,6 +151,8 @@ class Stuck(Struct, frozen=True, kw_only=True, tag_field="event", tag="stuck", o
 
     time: Nanos
     service: Service | None
+    function: str = ""
+    key: str = ""
     since: Nanos
     ops: tuple[int, ...]
     had_served: bool = True
@@ -157,8 +161,15 @@ class Stuck(Struct, frozen=True, kw_only=True, tag_field="event", tag="stuck", o
 
     @property
     def words(self) -> str:
-        what = f"{self.service} fail" if self.service else "calls to a node hang"
-        return f"not recovered: {what} since {self.since / 1e9:.3f} s"
+        what = "fail" if self.service else "to a node hang"
+        return f"not recovered: {self.calls} {what} since {self.since / 1e9:.3f} s"
+
+    @property
+    def calls(self) -> str:
+        """Name the calls: "changes", "reads of 'x'", "calls", "'write' calls"."""
+        if self.key:
+            return f"{self.service} of {self.key!r}"
+        return self.service or (f"{self.function!r} calls" if self.function else "calls")
 
 
 class Wait(Struct, frozen=True, omit_defaults=True):

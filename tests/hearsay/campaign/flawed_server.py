@@ -49,8 +49,10 @@ class Server(socketserver.ThreadingTCPServer):
 
     def answer(self, key: str, value: object) -> object:
         """Write ``value`` unless it is ``None``; return the old value, or "refused"."""
-        if self.shows("hangs"):
+        if self.shows("hangs") or (value and self.shows("writes-hang")):
             threading.Event().wait()
+        if key.endswith("0") and self.shows("shard-down"):
+            return "refused"
         with CHANGES.open("a+") as changes:
             fcntl.flock(changes, fcntl.LOCK_EX)
             if (self.takeover_s and not self.leads()) or (value and self.shows("read-only")):

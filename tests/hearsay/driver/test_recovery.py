@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from itertools import cycle
+from itertools import chain, cycle, repeat
 
 import pytest
 
@@ -19,6 +19,7 @@ from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Rea
 from hearsay.histories.op import ProcessId
 from hearsay.histories.services import CONNECT_HUNG
 from hearsay.workloads.generators.base import Calls, Draws, Stagger
+from hearsay.workloads.generators.final_reads import read_all
 from tests.hearsay.virtual_run import Run, some_options, virtual_run
 
 MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))
@@ -56,7 +57,10 @@ def run_with(
     )
     generator = Stagger(Nanos(20 * MS), Draws(1), Calls(calls or cycle(MIXED)))
     faults = [FaultTime(Nanos(3 * SECOND), Nanos(SECOND))]
-    return virtual_run(generator, client, options=options, faults=faults).run()
+    final = read_all((Read("x"), Read("y")))
+    return virtual_run(
+        generator, client, options=options, faults=faults, final_generator=lambda _: final
+    ).run()
 
 
 def found_in(run: Run) -> tuple[str, ...]:
@@ -73,15 +77,41 @@ def found_in(run: Run) -> tuple[str, ...]:
         (is_change, False, "changes"),
         (is_change, True, "changes"),
         (lambda node, _: node == 1, True, "node hangs"),
+        (lambda _, call: call.key == "y", False, "some keys"),
+        (lambda _, call: call.key == "y", True, "some keys"),
     ],
 )
 def test_what_does_not_recover_in_time_is_a_violation(
     hits: Hits, hangs: bool, symptom: str, since_s: int
 ) -> None:
-    late = run_with(hits, (since_s, 75), hangs=hangs)
+    late = run_with(hits, (since_s, 80), hangs=hangs)
     assert found_in(late) == (f"liveness: never recovers: {symptom}",)
     slow = run_with(hits, (since_s, 65), hangs=hangs)
     assert isinstance(check_liveness(slow.events, {}), Valid)
+
+
+@pytest.mark.parametrize(
+    "hits",
+    [
+        lambda node, call: node == 1 and isinstance(call, Write),
+        lambda _, call: isinstance(call, CompareAndSet),
+    ],
+)
+def test_one_kind_of_call_must_not_hang_for_good(hits: Hits) -> None:
+    assert found_in(run_with(hits, hangs=True)) == ("liveness: never recovers: node hangs",)
+    assert isinstance(check_liveness(run_with(hits, (3, 65), hangs=True).events, {}), Valid)
+
+
+def test_a_kind_of_call_that_the_workload_makes_no_more_is_not_waited_for() -> None:
+    calls: Iterable[Call] = chain(repeat(Rename(), 160), cycle(MIXED))
+    run = run_with(lambda _, call: isinstance(call, Rename), hangs=True, calls=calls)
+    assert isinstance(check_liveness(run.events, {}), Valid)
+    assert run.times(AwaitSettled)[0] < 30 * SECOND
+
+
+def test_a_key_that_never_existed_need_not_be_served() -> None:
+    run = run_with(lambda _, call: call.key == "y", (0, 1000), reason="not found")
+    assert isinstance(check_liveness(run.events, {}), Valid)
 
 
 def test_the_violation_names_the_time_the_fault_and_the_setting() -> None:
