@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
 import sysconfig
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -138,6 +139,8 @@ def _locate(run: RunDirectory, field: str, text: str, move: Relocation, *, repea
         problem = "is in a store of runs, so it is not loaded"
     elif not repeats and not all(map(_is_in_project, foreign)):
         problem = "is not in the current project, so it is not loaded"
+    elif not repeats and any(_may_have_come_with(file, run) for file in foreign):
+        problem = "may have come with the run, and git does not track it, so it is not loaded"
     elif not repeats and foreign and _is_stored(Path.cwd(), run):  # Imports look there, too.
         problem = "is not loaded while the current directory is in a store of runs"
     else:
@@ -164,6 +167,17 @@ def _is_stored(path: Path, run: RunDirectory) -> bool:
     """Return whether ``path`` is in the store of ``run``, or in a run of another store."""
     runs = (RunDirectory(folder) for folder in (path, *path.parents))
     return path.is_relative_to(_store_of(run)) or any(map(RunDirectory.is_ours, runs))
+
+
+def _may_have_come_with(file: Path, run: RunDirectory) -> bool:
+    """Return whether ``file`` may be part of a download, which can hold ``run`` at any depth."""
+    if Path.cwd().is_relative_to(os.path.commonpath((file, run.path.resolve()))):
+        return False
+    command = ("git", "--literal-pathspecs", "ls-files", "--error-unmatch", "--", file)
+    try:
+        return subprocess.run(command, capture_output=True, check=False).returncode != 0  # noqa: S603  The file is only an argument.
+    except FileNotFoundError:
+        return True
 
 
 def _is_in_project(file: Path) -> bool:

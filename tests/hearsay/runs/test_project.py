@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import runpy
 import shutil
+import subprocess
 import sys
 import webbrowser
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.library.shrink import portable_test
 from hearsay.runs.project import in_project
 from hearsay.runs.store import RunDirectory, RunStore
@@ -188,3 +190,13 @@ def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stay
     report.write_text(text := page.format(report.read_text()))
     assert hearsay_here("report", cwd=home).returncode == 0
     assert (report.read_text() == text) == stays
+
+
+def test_code_above_a_nested_store_is_loaded_only_if_git_tracks_it(home: Path) -> None:
+    shutil.move(home / "runs", home / "harness")
+    run = latest(home / "harness")
+    subprocess.run(["git", "init", "-q"], check=True)
+    with pytest.raises(BadInput, match="may have come with the run"):
+        in_project(run)
+    subprocess.run(["git", "add", "harness/moving.py"], check=True)
+    assert in_project(run).is_trusted
