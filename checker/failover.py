@@ -11,7 +11,7 @@ from msgspec import UNSET, Struct
 from hearsay.base.names import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Settled
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
 from hearsay.histories.quantities import format_count
 
@@ -55,6 +55,15 @@ def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
     has_tried = len(attempts) >= OFTEN or any(it.duration_ns >= LONG_NS for it in attempts)
     message = missing_failover(attempts)
     return Inconclusive(Cause.NO_FAILOVER, message) if has_tried and message else None
+
+
+def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
+    """Return the verdict on a run whose system should have named a leader, if it never did."""
+    notes = [it.text for it in events if isinstance(it, Note) and it.topic == "leader"]
+    if not notes or any(isinstance(it, FaultBegan) and it.leader for it in events):
+        return None
+    advice = "correct that method, or declare automatic_failover = False"
+    return Inconclusive(Cause.NO_FAILOVER, f"{notes[0]}, so no failover could be seen; {advice}")
 
 
 def missing_failover(attempts: Sequence[FailoverAttempt]) -> str:

@@ -82,7 +82,8 @@ class Recovery:
         # An attempt to connect outlives the call that began it, so it can fail a later one at once.
         hangs |= type(outcome) is Failed and outcome.reason.startswith(CONNECT_HUNG)
         kind = CallsAtNode(node, function_of(call.call), service == "reads")
-        for duty in (CallsAtNode(node), kind):
+        # A change that changed nothing may not have come as far as those that hang.
+        for duty in (CallsAtNode(node), kind) if service else (CallsAtNode(node),):
             if call.op < self._first_op_after_fault and self._hangs_before_faults.get(duty, True):
                 self._hangs_before_faults[duty] = hangs
             self._record(duty, call.op, invoked, now, is_served=not hangs)

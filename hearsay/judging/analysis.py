@@ -13,7 +13,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
-from hearsay.checker.failover import check_failover
+from hearsay.checker.failover import check_failover, check_leader_named
 from hearsay.checker.metrics import Metric
 from hearsay.checker.outages import (
     STALLS,
@@ -129,7 +129,10 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
         is_paced = any(isinstance(it, Opened) and it.is_paced for it in besides_calls[:1])
-        if is_paced and (doubt := check_failover(impact.attempts)) is not None:
+        doubt = check_failover(impact.attempts)
+        if record.options.automatic_failover and impact.faults and len(nodes) > 1:
+            doubt = doubt or check_leader_named(besides_calls)
+        if is_paced and doubt is not None:
             verdicts["failover"] = doubt
         elif impact.deposing and not impact.failovers:
             warnings.append(without_failover(impact.deposing))

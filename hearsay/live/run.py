@@ -7,7 +7,7 @@ import copy
 import resource
 import signal
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -154,10 +154,7 @@ async def run_live(
                 on_begin(live, running)
                 problem = await _interruptible(live)
                 await running.polling.finish(may_wait=problem is None)
-                complaints = running.polling.complaints()
-                journal.write(
-                    *(Note(time=clock.now(), text=each, topic="polls") for each in complaints)
-                )
+                journal.write(*observer.complaints())
         running.guarded.check()
     except SideEffect as error:
         return Incomplete(str(error), ExitCode.INCONCLUSIVE)
@@ -281,6 +278,8 @@ class Observer:
         self._running: frozenset[str] = frozenset()
         self._sizes: dict[str, int] = {}
         self._leader = ""
+        self._never_named_leader: bool | None = None
+        """True if the system's ``leader`` was asked, always in vain."""
 
     @asynccontextmanager
     async def watching_nodes(self) -> AsyncIterator[None]:
@@ -315,9 +314,17 @@ class Observer:
             tell(system.polling.leader() or "")
             return
         tell(leader := await system.guarded.presumed_leader(system.nodes.all))
+        self._never_named_leader = not leader and self._never_named_leader is not False
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))
+
+    def complaints(self) -> Iterator[Note]:
+        """Say which of the system's methods never gave a useful answer."""
+        for text in self._system.polling.complaints():
+            yield Note(time=self._now(), text=text, topic="polls")
+        if self._never_named_leader:
+            yield Note(time=self._now(), text="leader() never named a node", topic="leader")
 
     def _write(self, *observations: Observation) -> None:
         if observations:

@@ -166,9 +166,9 @@ class Stuck(Struct, frozen=True, kw_only=True, tag_field="event", tag="stuck", o
 
     @property
     def calls(self) -> str:
-        """Name the calls: "changes", "reads of 'x'", "calls", "'write' calls"."""
+        """Name the calls: "changes", "final reads of 'x'", "calls", "'write' calls"."""
         if self.key:
-            return f"{self.service} of {self.key!r}"
+            return f"final reads of {self.key!r}"
         return self.service or (f"{self.function!r} calls" if self.function else "calls")
 
 
@@ -213,9 +213,9 @@ class Settled(
         return f"settled: {self.detail}" if self.settled else f"not settled: {self.detail}"
 
 
-Topic: TypeAlias = Literal["", "main-phase", "healing", "starting", "polls", "clients"]
+Topic: TypeAlias = Literal["", "main-phase", "healing", "starting", "polls", "clients", "leader"]
 """What a note marks: the start or end of a live run's main phase, the start of healing, a change in
-the nodes that are starting, missing polls, or stuck clients."""
+the nodes that are starting, missing polls, stuck clients, or a leader that was never named."""
 
 
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note", omit_defaults=True):

@@ -26,17 +26,22 @@ class Lag:
         self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
         self._highest = dict.fromkeys(_FIELDS, 0)
         self._goals: dict[str, int] = {}
+        self._heard_since_healing: set[str] = set()
 
     def record(self, poll: StatusPoll) -> None:
         for name, positions in self._positions.items():
             value, known = getattr(poll.status, name), positions.get(poll.node)
-            if value is not None and (known is None or known.value != value):
+            if value is None:
+                continue
+            self._heard_since_healing.add(poll.node)
+            if known is None or known.value != value:
                 positions[poll.node] = _Position(value, poll.answered)
                 self._highest[name] = max(self._highest[name], value)
 
     def record_healing(self) -> None:
         """Fix the goals.  Later entries do not count: followers may learn of them only later."""
         self._goals = dict(self._highest)
+        self._heard_since_healing.clear()
 
     def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
         """Return a ``Wait`` for each of ``members`` that is behind; none before healing."""
@@ -54,4 +59,6 @@ class Lag:
                         f"has been at {name.replace('_', ' ')} {value} since {since / 1e9:.3f} s,"
                         f" but the leader had reached {goal} at healing"
                     )
+                    if node not in self._heard_since_healing:
+                        reason += "; since then its status() was too slow, failed or had no index"
                     yield Wait(node, (), reason, lags_since=since)

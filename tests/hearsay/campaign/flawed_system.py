@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -61,3 +62,11 @@ class Slow(Flawed):
 
 class Manual(Flawed):
     automatic_failover = False
+
+
+class Leaderless(Flawed):
+    def status(self, node: Node) -> Status:
+        return Status(commit_index=super().status(node).commit_index)
+
+    def leader(self, nodes: Sequence[Node]) -> None:
+        del nodes

@@ -78,6 +78,12 @@ def test_a_system_without_failover_must_say_so(tmp_path: Path, system: str, code
     assert any("automatic_failover" in doubt.detail for doubt in summary.doubts) == bool(code)
 
 
+def test_a_leader_that_is_never_named_does_not_waive_the_failover(tmp_path: Path) -> None:
+    summary = campaign(tmp_path, KILL_LEADERS, "Leaderless")
+    assert summary.exit_code == 3
+    assert Cause.NO_FAILOVER.value in summary.groups[0].signature
+
+
 @pytest.mark.parametrize(
     ("flaw", "code", "signature"),
     [("read-only", 3, Cause.INTERRUPTED.value), ("read-only+stale", 1, "nonlinearizable")],

@@ -129,6 +129,11 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
     assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
 
 
+def test_calls_never_get_less_time_than_the_system_asks_for(tmp_path: Path) -> None:
+    tasks = random_tasks(system_in(tmp_path, "defaults = Defaults(timeout_ms=3000)"))
+    assert values(tasks, "operation_timeout_ms") == {3000, 8000}
+
+
 def test_nothing_beyond_the_promise_is_random_tasks(tmp_path: Path) -> None:
     more = 'campaign = Campaign(tolerates="pause".__eq__); promises = "sequential"; workloads = ()'
     tasks = random_tasks(system_in(tmp_path, more))

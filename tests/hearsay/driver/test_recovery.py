@@ -23,6 +23,7 @@ from hearsay.workloads.generators.final_reads import read_all
 from tests.hearsay.virtual_run import Run, some_options, virtual_run
 
 MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))
+SWAP = CompareAndSet("x", None, 6)
 Hits = Callable[[int, Call], bool]
 
 
@@ -94,12 +95,14 @@ def test_what_does_not_recover_in_time_is_a_violation(
     "hits",
     [
         lambda node, call: node == 1 and isinstance(call, Write),
-        lambda _, call: isinstance(call, CompareAndSet),
+        lambda _, call: call == SWAP,
     ],
 )
 def test_one_kind_of_call_must_not_hang_for_good(hits: Hits) -> None:
-    assert found_in(run_with(hits, hangs=True)) == ("liveness: never recovers: node hangs",)
-    assert isinstance(check_liveness(run_with(hits, (3, 65), hangs=True).events, {}), Valid)
+    stuck = run_with(hits, hangs=True, calls=cycle((*MIXED, SWAP)))
+    assert found_in(stuck) == ("liveness: never recovers: node hangs",)
+    slow = run_with(hits, (3, 65), hangs=True, calls=cycle((*MIXED, SWAP)))
+    assert isinstance(check_liveness(slow.events, {}), Valid)
 
 
 def test_a_kind_of_call_that_the_workload_makes_no_more_is_not_waited_for() -> None:

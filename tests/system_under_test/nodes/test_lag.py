@@ -43,4 +43,6 @@ def test_who_lags_and_since_when(
     lag.record_healing()
     record(Nanos(2), after)
     assert {it.node: it.lags_since for it in lag.lagging(NODES, leader)} == lagging
+    for wait in lag.lagging(NODES, leader):
+        assert ("status()" in wait.reason) == (after[2] is None)
     assert not lag.lagging(NODES[:2], leader)
