@@ -165,7 +165,6 @@ class System(abc.ABC):
         recovery_timeout_s: The seconds after healing within which the system must serve reads and
             changes again, and its members must catch up.  It gets at least ``start_timeout_s`` and
             ``stall_max_s``.
-        automatic_failover: False if no other node takes over by itself when the leader fails.
         files: Which files hold a node's data, and what they survive.
         logs: Which lines of a node's log matter.
         clients: How your clients behave.
@@ -182,11 +181,18 @@ class System(abc.ABC):
     start_timeout_s: float = 30.0
     stall_max_s: float | None = None
     recovery_timeout_s: float = 60.0
-    automatic_failover: bool = True
     files: Files = Files()
     logs: Logs = Logs()
     clients: Clients = Clients()
     defaults: Defaults = Defaults()
+
+    @property
+    def automatic_failover(self) -> bool:
+        """Return whether another node takes over by itself when the leader fails.
+
+        An attribute, ``automatic_failover = False``, does the same.
+        """
+        return True
 
     @property
     def campaign(self) -> Campaign:

@@ -125,6 +125,10 @@ class Cluster(Replicated):
     def __init__(self) -> None:
         self._idle_drivers: list[Any] = []
 
+    @property
+    def automatic_failover(self) -> bool:
+        return self.failover == "automatic"
+
     def program(self, kind: str) -> str:
         installer = "conda install -c conda-forge"
         package = f"{self.flavor}-server"
