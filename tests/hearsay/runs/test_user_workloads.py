@@ -166,6 +166,9 @@ def test_run_is_judged_again_by_the_file_that_it_names(
     assert "the ticket is too large" in (latest / "report.html").read_text()
     monkeypatch.chdir("/")
     code, said = command("check", latest)
+    assert (code, "may have come with the run" in said) == (2, True)
+    monkeypatch.chdir(file.parent)
+    code, said = command("check", latest)
     assert (code, "large-ticket" in said) == (1, True)
     journal = latest / "journal.jsonl"
     assert command("check", journal, "--workload", f"{file}:Tickets")[0] == 1
