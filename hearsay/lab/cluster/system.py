@@ -16,7 +16,6 @@ from typing import Final, Literal, Self
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
 from hearsay.histories.call import Call, Outcome
-from hearsay.lab.cluster.calls import ExchangeCalls
 from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.requests import (
     GRACE_MS,
@@ -88,7 +87,7 @@ def _last_record(file: Path) -> int:
 class GossipRaft(Replicated, Reconfigurable):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
-    messages = ExchangeCalls()
+    messages = "grpc"
     inspector = SYSTEMS[BUILT_IN].inspector
     outlives_removal = True
     files = Files(

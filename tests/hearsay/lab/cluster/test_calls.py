@@ -1,7 +1,4 @@
-"""A proxy can drop, repeat, delay or fail single calls, even if they share one gRPC stream.
-
-The two ends of the stream are the real client and server of the built-in cluster.
-"""
+"""A proxy can drop, repeat, delay or fail single calls of the built-in cluster's gRPC code."""
 
 from __future__ import annotations
 
@@ -15,12 +12,11 @@ import grpc.aio
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.lab.cluster.calls import ExchangeCalls
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Condition, Lossy, RpcFault, RpcFaultKind
 from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.protos.generated import gossip_raft_pb2 as wire
-from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import WireMessage
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
 
 THERE, BACK = Link(CLIENTS, "n"), Link("n", CLIENTS)
@@ -40,22 +36,21 @@ class Asked:
         self.heard: list[str] = []
         self._peer = peer
 
-    def serve(self, request: Any, call: Call) -> None:
+    async def serve(self, request: Any) -> WireMessage:
         self.heard.append(f"{type(request).__name__} {request.envelope.cluster}")
         if isinstance(request, wire.HeartbeatRequest):
-            call.answer(wire.HeartbeatReply(envelope=request.envelope))
-        else:
-            call.answer(wire.ClientReply(envelope=request.envelope))
+            return wire.HeartbeatReply(envelope=request.envelope)
+        return wire.ClientReply(envelope=request.envelope)
 
     async def heartbeat(self, name: str, timeout_s: float = DEADLINE_S) -> str:
-        """Send a heartbeat over the gRPC stream that calls share.
+        """Send a heartbeat.
 
         Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
         return await self._ask(wire.HeartbeatRequest(), name, timeout_s)
 
     async def status(self, name: str, timeout_s: float = DEADLINE_S) -> str:
-        """Send a status request, which gets a gRPC stream of its own.
+        """Send a status request.
 
         Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
@@ -77,7 +72,7 @@ class Asked:
 
 @asynccontextmanager
 async def asked() -> AsyncIterator[Asked]:
-    async with ProxyLayer(["n"], random.Random(3), ExchangeCalls()) as layer:
+    async with ProxyLayer(["n"], random.Random(3)) as layer:
         host, at = layer.address(CLIENTS, "n")
         peer = Peer(f"{host}:{at}")
         server = Asked(layer, peer)

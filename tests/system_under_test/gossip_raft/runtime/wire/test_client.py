@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
-import grpc
 import pytest
 from msgspec import structs
 
@@ -40,14 +39,13 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
+from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
     Connections,
     GrpcClient,
     SessionRunner,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -76,19 +74,18 @@ class FakeNode:
         self.address = ""
         self._codec = Codec("test")
 
-    def _serve(self, request: Any, call: Call) -> None:
+    async def _serve(self, request: WireRequest) -> WireMessage:
         message = self._codec.decode(request)
         self.asked.append(message)
         self.was_asked.set()
         if self.silent:
-            return
+            await asyncio.Event().wait()
         if self.body is None:
-            call.refuse(grpc.StatusCode.UNAVAILABLE, "broken off")
-            return
+            raise NoAnswer("broken off")
         reply = structs.replace(
             message, source=message.target, target=message.source, body=self.body
         )
-        call.answer(self._codec.encode(reply))
+        return self._codec.encode(reply)
 
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[FakeNode]:

@@ -15,6 +15,7 @@ from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.protos.generated.gossip_raft_pb2 import AckEntriesReply
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
@@ -38,7 +39,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, PortInUse
 from hearsay.system_under_test.gossip_raft.runtime.wire import network as module
 from hearsay.system_under_test.gossip_raft.runtime.wire import rpc
-from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
@@ -206,9 +206,9 @@ async def test_acknowledgements_go_to_the_address_given(ends: tuple[End, End]) -
     acknowledged: asyncio.Queue[Message] = asyncio.Queue()
     codec = Codec("test")
 
-    def serve(request: Any, call: Call) -> None:
+    async def serve(request: WireRequest) -> AckEntriesReply:
         acknowledged.put_nowait(codec.decode(request))
-        call.answer(codec.acknowledgement(codec.decode(request)))
+        return codec.acknowledgement(codec.decode(request))
 
     server, port = await start_server(GATEWAY, serve, "127.0.0.1:0")
     ack = AckEntries(Session(ClientId("c"), 1), NotLeader(NodeId("n1")))
@@ -272,7 +272,7 @@ async def hears(end: End, teller: End, said: Message) -> Message:
     return heard.result()
 
 
-async def test_a_stream_that_breaks_is_replaced_and_nothing_waits_on_it(
+async def test_a_connection_that_breaks_is_replaced_and_nothing_waits_on_it(
     ends: tuple[End, End],
 ) -> None:
     n0, n1 = ends
