@@ -69,7 +69,6 @@ if TYPE_CHECKING:
         MaelstromError,
         MaelstromNetwork,
     )
-    from hearsay.system_under_test.multiplexed import InnerCall, Multiplexed
     from hearsay.system_under_test.node import Node, find_program
     from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
@@ -120,7 +119,6 @@ __all__ = [
     "Inconsistent",
     "Increment",
     "Indeterminate",
-    "InnerCall",
     "Inspector",
     "Invalid",
     "JudgedRun",
@@ -136,7 +134,6 @@ __all__ = [
     "Messages",
     "Metric",
     "Model",
-    "Multiplexed",
     "Node",
     "Ok",
     "Op",
@@ -191,7 +188,6 @@ _MODULES: Final = {
     "library.judgement": "Judgement",
     "library.run": "run",
     "base.mistakes": "UserCodeFailed",
-    "system_under_test.multiplexed": "InnerCall Multiplexed",
     "nemesis.conditions": "Evidence",
     "system_under_test.maelstrom": "MaelstromClient MaelstromError MaelstromNetwork",
     "system_under_test.node": "Node find_program",

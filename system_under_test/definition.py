@@ -141,9 +141,10 @@ def _check_attributes(system: System) -> None:
             raise ValueError(  # noqa: TRY004  It is the user's input.
                 f"{name}.{attribute} is {value!r}, not a hearsay.{kind.__name__}{hint}"
             )
-    is_parser = isinstance(messages, MaelstromNetwork) or hasattr(messages, "carries")
-    if not is_parser and messages not in (None, "lines", "grpc"):
-        raise ValueError(f'{name}.messages is {messages!r}, not "lines", "grpc" or a parser')
+    if not isinstance(messages, MaelstromNetwork) and messages not in (None, "lines", "grpc"):
+        raise ValueError(
+            f'{name}.messages is {messages!r}, not "lines", "grpc" or a MaelstromNetwork'
+        )
     tolerates = system.campaign.tolerates
     for old, new in OLD_FAULTS.items():
         # With the "?" a test of a prefix, such as "crash", does not pass for "crash-loop".

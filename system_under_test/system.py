@@ -24,7 +24,6 @@ from hearsay.histories.call import Call, Outcome
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.cluster.poll import Digest, LogEntry, Status
 from hearsay.system_under_test.maelstrom import MaelstromNetwork
-from hearsay.system_under_test.multiplexed import Multiplexed
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
 from hearsay.workloads.base import Workload
@@ -145,8 +144,7 @@ class System(abc.ABC):
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         messages: How proxies can tell single messages apart.  With "lines", each message between
             nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
-            "grpc" (without TLS), ``lossy`` and all faults of single RPCs work.  If a gRPC stream
-            carries many calls, give its parser, a ``Multiplexed``, instead.  With a
+            "grpc" (without TLS), ``lossy`` and all faults of single RPCs work.  With a
             ``MaelstromNetwork``, nodes use stdin and stdout, and a router replaces the proxies.
         inspector: The name of your ``Inspector``, which checks and explains a run by the files of
             its nodes: "FILE.py:NAME" (relative to the file of this class) or "MODULE:NAME".
@@ -174,7 +172,7 @@ class System(abc.ABC):
     network: str = "proxies"
     ports: Sequence[str] | Mapping[str, int] = ("client",)
     user: str | None = None
-    messages: Literal["lines", "grpc"] | Multiplexed | MaelstromNetwork | None = None
+    messages: Literal["lines", "grpc"] | MaelstromNetwork | None = None
     inspector: str = ""
     workloads: Sequence[str | Workload] = ()
     roles: Mapping[str, int] = MappingProxyType({})

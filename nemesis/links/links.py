@@ -27,7 +27,6 @@ from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.nemesis.links.proxy.peers import Openers, connected_pairs
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
@@ -238,7 +237,6 @@ class Proxies:
         roots: Callable[[], Mapping[str, int]],
     ) -> None:
         """Reserve ports and make proxies; ``roots`` maps running nodes to their first processes."""
-        assert not isinstance(system.messages, MaelstromNetwork)
         with ExitStack() as opened:
             self._ports = {
                 (node, service): opened.enter_context(closing(ReservedPort()))
@@ -248,7 +246,6 @@ class Proxies:
             self.links = ProxyLayer(
                 nodes,
                 rng,
-                None if isinstance(system.messages, str) else system.messages,
                 services=tuple(system.ports),
                 opener=Openers(roots),
                 has_lines=system.messages == "lines",

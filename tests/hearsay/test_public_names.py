@@ -21,7 +21,7 @@ EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory M
 MaelstromClient MaelstromError MalformedAnswer
 Inspector Invalid Diagnosis Messages Arrow Evidence Wait
 Command Controlled Reconfigurable Replicated Settling Campaign Clients Defaults Files Logs
-Multiplexed InnerCall Status LogEntry
+Status LogEntry
 """
 
 

@@ -29,7 +29,6 @@ from hearsay.nemesis.links.conditions import (
 from hearsay.nemesis.links.layer import UNIDENTIFIED, Gate, LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.tcp import Listener, Proxy
-from hearsay.system_under_test.multiplexed import Multiplexed
 
 MAIN: Final = ""
 """The default name of a node's port ("service"), for nodes that listen on only one."""
@@ -61,7 +60,6 @@ class ProxyLayer(LinkLayer):
         self,
         nodes: Iterable[str],
         rng: random.Random,
-        multiplexed: Multiplexed | None = None,
         *,
         services: Sequence[str] = (MAIN,),
         opener: Opener | None = None,
@@ -74,8 +72,6 @@ class ProxyLayer(LinkLayer):
         Args:
             nodes: The names of the nodes.
             rng: The random generator for latencies and for faults of single calls.
-            multiplexed: The parser for streams that carry many calls, if the system has such
-                streams.
             services: The names of the services that every node has.
             opener: A function that tells which node opened an accepted socket. It is needed if all
                 callers reach a node at one address (``shared_address``).
@@ -97,7 +93,7 @@ class ProxyLayer(LinkLayer):
                         back = self._gates[Link(link.target, link.source)]
                         listens = self._listens(link, service)
                         lines = has_lines and link.source != CLIENTS
-                        proxy = Proxy(gate, back, multiplexed, listens=listens, has_lines=lines)
+                        proxy = Proxy(gate, back, listens=listens, has_lines=lines)
                         self._proxies[link, service] = proxy
             for node in self._nodes if opener is not None else ():
                 for service in services:

@@ -2,20 +2,16 @@
 
 The relay is a full HTTP/2 peer of both client and server, so that it can drop, repeat or delay a
 call: stream numbers and flow-control windows are separate on each side. It knows nothing of
-protobuf. A call is
+protobuf: a call is one HTTP/2 stream, whatever it carries.
 
-* a stream, whatever it carries; or
-* one of many requests packed into the messages of a stream, if a ``Multiplexed`` can split them.
-
-Protocols other than HTTP/2 pass unchanged, and so do messages that cannot be read.  The relay is
-pure: callers feed bytes in, take bytes out, and tell it the time.
+Protocols other than HTTP/2 pass unchanged.  The relay is pure: callers feed bytes in, take bytes
+out, and tell it the time.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Final
 
 from hyperframe.frame import (
@@ -48,13 +44,6 @@ from hearsay.nemesis.links.proxy.http2 import (
     Outflow,
     Reset,
 )
-from hearsay.system_under_test.multiplexed import (
-    COPY,
-    InnerCall,
-    MessageSplitter,
-    Multiplexed,
-    frame_message,
-)
 
 DETAILS: Final = "error injected by the proxy"
 _ANSWER: Final[tuple[Header, ...]] = (
@@ -79,19 +68,6 @@ class _Call:
     reply_begun: bool = False
     request_ended: bool = False
     reply_ended: bool = False
-    multiplexed: _Shared | None = None
-    headed: bool = False
-    """True if the relay has sent reply headers itself, so that the server's must be skipped."""
-
-
-@dataclass(slots=True, eq=False)
-class _Shared:
-    """The proxy's state for a gRPC stream that packs several calls into each message."""
-
-    requests: MessageSplitter = field(default_factory=MessageSplitter)
-    replies: MessageSplitter = field(default_factory=MessageSplitter)
-    replies_lost: set[int] = field(default_factory=set)
-    """The numbers of the calls whose replies are to be dropped."""
 
 
 @dataclass(slots=True, eq=False)
@@ -115,12 +91,9 @@ class ConnectionRelay:
     clears these buffers.
     """
 
-    def __init__(
-        self, forward: Gate, backward: Gate, multiplexed: Multiplexed | None = None
-    ) -> None:
+    def __init__(self, forward: Gate, backward: Gate) -> None:
         self._forward = forward
         self._backward = backward
-        self._multiplexed = multiplexed
         self._client = Hop()
         self._server = Hop()
         self.to_server = self._server.out
@@ -139,7 +112,6 @@ class ConnectionRelay:
         """True if the server has sent GOAWAY, so that no more streams may be opened."""
         self._inflows: dict[int, Inflow] = {}
         self._next_stream = 1
-        self._copies = 0
         self._waiting: list[_Waiting] = []
         self._now = 0.0
 
@@ -231,12 +203,9 @@ class ConnectionRelay:
         """Send all requests and replies that a fault has delayed, without waiting any longer."""
         self._let_go(list(self._waiting))
 
-    def _overtake(self, before: list[_Waiting]) -> None:
-        """Send the requests that were waiting to be overtaken, now that a newer one has passed.
-
-        ``before`` is the list of postponed messages as it was when the newer request arrived.
-        """
-        self._let_go([waiting for waiting in before if waiting.overtaken])
+    def _overtake(self) -> None:
+        """Send the requests that were waiting to be overtaken, now that a newer one has passed."""
+        self._let_go([waiting for waiting in self._waiting if waiting.overtaken])
 
     def _let_go(self, due: list[_Waiting]) -> None:
         for waiting in sorted(due, key=lambda waiting: waiting.due):
@@ -285,10 +254,6 @@ class ConnectionRelay:
     def _open(self, stream: int, method: str) -> _Call:
         reply, inflow = Outflow(self._client, stream), Inflow(self._client, stream)
         call = self._calls[stream] = _Call(reply, inflow)
-        if self._multiplexed is not None and self._multiplexed.carries(method):
-            call.multiplexed = _Shared()
-            self._send(stream, call)
-            return call
         fate = self._request_fate(method)
         call.reply_lost = RpcFaultKind.DROP_REPLY in fate.kinds
         if fate.status:
@@ -346,20 +311,12 @@ class ConnectionRelay:
         if call is None:
             return
         end = "END_STREAM" in frame.flags
-        if call.multiplexed is not None:
-            call.inflow.grant(frame.flow_controlled_length)
-            for flag, message in call.multiplexed.requests.receive(frame.data):
-                self._request_message(call, call.multiplexed, flag, message)
-            if end:
-                for flow in call.requests:
-                    flow.put(Data(b"", end=True))
-        else:
-            # The first flow returns the client's flow-control credit once its data is sent. Padding
-            # and lost calls are never sent, so their credit is returned here.
-            padding = frame.flow_controlled_length - len(frame.data)
-            call.inflow.grant(padding if call.requests else frame.flow_controlled_length)
-            for at, flow in enumerate(call.requests):
-                flow.put(Data(frame.data, end, None if at else call.inflow))
+        # The first flow returns the client's flow-control credit once its data is sent. Padding and
+        # lost calls are never sent, so their credit is returned here.
+        padding = frame.flow_controlled_length - len(frame.data)
+        call.inflow.grant(padding if call.requests else frame.flow_controlled_length)
+        for at, flow in enumerate(call.requests):
+            flow.put(Data(frame.data, end, None if at else call.inflow))
         self._end_request(frame.stream_id, call, end)
 
     def _end_request(self, stream: int, call: _Call, end: bool) -> None:
@@ -369,48 +326,7 @@ class ConnectionRelay:
         if call.reply_ended:
             self._calls.pop(stream, None)
         if any(flow.stream for flow in call.requests):
-            self._overtake(list(self._waiting))
-
-    def _request_message(self, call: _Call, shared: _Shared, flag: int, message: bytes) -> None:
-        assert self._multiplexed is not None
-        (flow,) = call.requests
-        try:
-            inner = None if flag else self._multiplexed.requests(message)
-        except ValueError:
-            inner = None
-        if inner is None:
-            flow.put(Data(frame_message(message, flag), end=False))
-            return
-        passed: list[InnerCall] = []
-        failed: list[InnerCall] = []
-        before = list(self._waiting)
-        for request in inner:
-            fate = self._request_fate(request.method)
-            copies = [request]
-            for _ in range(fate.copies - 1):
-                self._copies += 1
-                copies.append(self._multiplexed.renumber(request, COPY + self._copies))
-            if RpcFaultKind.DROP_REPLY in fate.kinds:
-                shared.replies_lost.add(request.number)
-            if fate.status:
-                failed.append(self._multiplexed.failure(request.number, fate.status, DETAILS))
-            elif fate.late_ns or RpcFaultKind.REORDER in fate.kinds:
-                self._hold(fate, partial(self._pass_on, flow, copies))
-            elif not fate.lost:
-                passed += copies
-        if passed:
-            self._pass_on(flow, passed)
-            self._overtake(before)
-        if failed:
-            if not call.reply_begun:
-                call.reply_begun = call.headed = True
-                call.reply.put(Headers(_ANSWER, end=False))
-            data = frame_message(self._multiplexed.join_replies(failed))
-            call.reply.put(Data(data, end=False))
-
-    def _pass_on(self, flow: Outflow, requests: list[InnerCall]) -> None:
-        assert self._multiplexed is not None
-        flow.put(Data(frame_message(self._multiplexed.join_requests(requests)), end=False))
+            self._overtake()
 
     def _cancelled(self, frame: RstStreamFrame) -> None:
         call = self._calls.pop(frame.stream_id, None)
@@ -439,12 +355,10 @@ class ConnectionRelay:
         end = "END_STREAM" in frame.flags
         call = self._reply_to(frame)
         if call is not None:
-            if not call.reply_begun and call.multiplexed is None:
+            if not call.reply_begun:
                 self._begin_reply(call)
             call.reply_begun = True
-            if call.headed and not end:
-                call.headed = False
-            elif not call.reply_lost:
+            if not call.reply_lost:
                 call.reply.put(Headers(headers, end))
         self._end_reply(frame.stream_id, end)
 
@@ -473,45 +387,10 @@ class ConnectionRelay:
         call = self._reply_to(frame)
         if call is None or call.reply_lost:
             inflow.grant(frame.flow_controlled_length)
-        elif call.multiplexed is not None:
-            inflow.grant(frame.flow_controlled_length)
-            for flag, message in call.multiplexed.replies.receive(frame.data):
-                self._reply_message(call, call.multiplexed, flag, message)
-            if end:
-                call.reply.put(Data(b"", end=True))
         else:
             inflow.grant(frame.flow_controlled_length - len(frame.data))
             call.reply.put(Data(frame.data, end, inflow))
         self._end_reply(frame.stream_id, end)
-
-    def _reply_message(self, call: _Call, shared: _Shared, flag: int, message: bytes) -> None:
-        assert self._multiplexed is not None
-        try:
-            inner = None if flag else self._multiplexed.replies(message)
-        except ValueError:
-            inner = None
-        if inner is None:
-            call.reply.put(Data(frame_message(message, flag), end=False))
-            return
-        passed: list[InnerCall] = []
-        for reply in inner:
-            if reply.number >= COPY:
-                continue
-            if reply.number in shared.replies_lost:
-                shared.replies_lost.discard(reply.number)
-                self._forward.counts.replies_dropped += 1
-                continue
-            fate = self._reply_fate()
-            if fate.late_ns:
-                self._hold(fate, partial(self._answer, call, [reply]), to_server=False)
-            elif not fate.lost:
-                passed.append(reply)
-        if passed:
-            self._answer(call, passed)
-
-    def _answer(self, call: _Call, replies: list[InnerCall]) -> None:
-        assert self._multiplexed is not None
-        call.reply.put(Data(frame_message(self._multiplexed.join_replies(replies)), end=False))
 
     def _end_reply(self, stream: int, end: bool) -> None:
         number, call = self._answered.get(stream, (0, None))

@@ -14,7 +14,6 @@ from hearsay.nemesis.links.layer import READ_MAX, Gate
 from hearsay.nemesis.links.proxy.connection import Address, Connection, refuse
 from hearsay.nemesis.links.proxy.lines import LineRelay
 from hearsay.nemesis.links.proxy.relay import ConnectionRelay
-from hearsay.system_under_test.multiplexed import Multiplexed
 from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES
 
 
@@ -30,7 +29,6 @@ class Proxy:
         self,
         forward: Gate,
         backward: Gate,
-        multiplexed: Multiplexed | None = None,
         *,
         listens: bool = True,
         has_lines: bool = False,
@@ -39,7 +37,6 @@ class Proxy:
 
         Args:
             forward, backward: The active faults and counters of the links to the target and back.
-            multiplexed: The parser for streams that carry many calls, if there are any.
             listens: True if the proxy has its own port; otherwise sockets are passed to ``admit``.
             has_lines: True if each message on its connections is a line.
 
@@ -48,7 +45,6 @@ class Proxy:
         """
         self.forward = forward
         self.backward = backward
-        self._multiplexed = multiplexed
         self._has_lines = has_lines
         self._target: Address | None = None
         self._connections: dict[Connection, None] = {}
@@ -175,7 +171,7 @@ class Proxy:
         if self._has_lines:
             relay = LineRelay(forward, backward)
         elif forward.calls or backward.calls:
-            relay = ConnectionRelay(forward, backward, self._multiplexed)
+            relay = ConnectionRelay(forward, backward)
         connection = Connection(
             accepted, forward, backward, self._scratch, self._forget, relay=relay
         )
