@@ -7,7 +7,7 @@ from typing import Final, assert_never
 
 from msgspec import structs
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import MS, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -16,7 +16,6 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     Ending,
     Request,
     SessionEffect,
-    SessionTimeouts,
     Transmit,
     WakeAt,
 )
@@ -34,9 +33,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Scheduler, Timer
 
-SEND_MARGIN: Final = Nanos(20_000_000)
-"""A request is not sent if less than this time is left until its deadline, as in live runs."""
-
 
 class SimulatedClient:
     """A simulated client, which runs one operation at a time; its clock is never faulty.
@@ -51,7 +47,6 @@ class SimulatedClient:
     def __init__(
         self,
         session: ClientSession,
-        timeouts: SessionTimeouts,
         scheduler: Scheduler,
         transmit: Callable[[Message], None],
         *,
@@ -61,20 +56,16 @@ class SimulatedClient:
         self._forwarding = forwarding
         self._writing: PutEntries | None = None
         self._transmitted: list[RequestId] = []
-        self._timeouts = timeouts
         self._scheduler = scheduler
         self._send = transmit
         self._timer = Timer(scheduler, self._woken)
         self._ended: Callable[[Ending], None] | None = None
-        self._deadline = Nanos(0)
         self._open: dict[RequestId, str] = {}
 
     def call(self, request: Request, ended: Callable[[Ending], None]) -> None:
         """Begin an operation; the callback ``ended`` is called once, with the result."""
-        now = self._scheduler.now
         self._ended = ended
-        self._deadline = Nanos(now + self._timeouts.operation)
-        self._obey(self._session.begin(request, now))
+        self._obey(self._session.begin(request, self._scheduler.now))
 
     def abandon(self) -> None:
         """Forget the current operation, so that its ``ended`` callback is never called."""
@@ -142,12 +133,8 @@ class SimulatedClient:
         ended = self._ended
         if ended is None:
             return
-        too_late: Message | None = None
-        now = self._scheduler.now
         for effect in effects:
             match effect:
-                case Transmit(message=message) if now + SEND_MARGIN > self._deadline:
-                    too_late = message
                 case Transmit(message=message):
                     self._open[message.request] = message.target
                     self._send(self._forwarded(message) if self._forwarding else message)
@@ -160,8 +147,6 @@ class SimulatedClient:
                     ended(effect)
                 case _:
                     assert_never(effect)
-        if too_late is not None:
-            self._obey(self._session.undelivered(too_late.request, now))
 
 
 # --------------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 import pytest
@@ -53,7 +53,11 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 NODES = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 TIMEOUTS = SessionTimeouts(
-    attempt=Nanos(100), operation=Nanos(500), backoff_min=Nanos(10), backoff_max=Nanos(40)
+    attempt=Nanos(100),
+    operation=Nanos(500),
+    backoff_min=Nanos(10),
+    backoff_max=Nanos(40),
+    send_margin=Nanos(0),
 )
 WRITE = Execute((Put("x", 1),))
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
@@ -277,6 +281,19 @@ def test_replies_to_an_earlier_operation_are_ignored() -> None:
     assert client.ending is None
     client.reply(client.sent[1], VALUES)
     assert client.ending == CallAnswered(VALUES)
+
+
+def test_a_node_that_there_is_no_time_to_ask_is_not_blamed() -> None:
+    client = Scripted(contact="n1")
+    timeouts = replace(TIMEOUTS, attempt=TIMEOUTS.operation, send_margin=Nanos(20))
+    client.session = ClientSession(ClientId("c1"), NODES, NodeId("n1"), timeouts)
+    client.begin(WRITE)
+    client.now = Nanos(481)
+    client.tell(NotLeader(NodeId("n0")))
+    client.wake()
+    assert [message.target for message in client.sent] == ["n1"]
+    assert client.session.asked == "n1"
+    assert (client.now, client.ending) == (500, CallRefused("n1 does not lead"))
 
 
 def test_a_hint_is_followed_at_once() -> None:

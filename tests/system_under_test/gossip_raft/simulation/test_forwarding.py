@@ -51,7 +51,6 @@ class Caller:
         timeouts = SessionTimeouts(attempt=Nanos(100 * MS), operation=Nanos(400 * MS))
         self.client = SimulatedClient(
             ClientSession(NAME, NODES, NODES[1], timeouts),
-            timeouts,
             self.scheduler,
             self.sent.append,
             forwarding=True,
