@@ -64,7 +64,6 @@ MAY_IMPORT: dict[str, set[str]] = {
     | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
-    f"{LAB}.cluster.calls": {SYSTEM, PROTOS, "google.protobuf"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
     | {"rich", "typer", "tests"},
 }
