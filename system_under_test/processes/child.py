@@ -170,6 +170,13 @@ class ChildProcess:
         self._asked_to_end = False
         return said
 
+    async def forward_output(self, on_line: Callable[[str], None]) -> None:
+        """Pass each line that the ready process prints on stdout to ``on_line``, until it ends."""
+        assert self._process is not None
+        assert self._process.stdout is not None
+        async for line in self._process.stdout:
+            on_line(line.decode(errors="replace").rstrip())
+
     def may_end(self) -> None:
         """Expect the process to end by itself, so that its end is not reported as a death."""
         self._asked_to_end = True

@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.records import log_to
+from hearsay.system_under_test.gossip_raft.runtime.records import log_to, print_role_changes
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready
@@ -58,6 +58,7 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
         port, incarnation = await server.start()
         if not arguments.quiet:
             say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation)
+            print_role_changes(node)
         code = await server.wait()
     except LiveError as error:
         # The error is also printed on stderr, but operators' tools read this log.
@@ -87,7 +88,9 @@ def _parser() -> argparse.ArgumentParser:
         metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
         help="restore this node's lost or damaged data from the other nodes",
     )
-    parser.add_argument("--quiet", action="store_true", help="print nothing when the node is ready")
+    parser.add_argument(
+        "--quiet", action="store_true", help="print neither readiness nor elections"
+    )
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)
     return parser
 

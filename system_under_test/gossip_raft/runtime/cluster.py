@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.names import NodeId
+from hearsay.base.tasks import in_background
 from hearsay.system_under_test.gossip_raft.core.types import Incarnation
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -82,9 +83,17 @@ class Started:
 class NodeProcess:
     """Starts, stops and restarts the process of one node; restarts keep the node's data."""
 
-    def __init__(self, cluster: str, spec: NodeSpec, on_death: Callable[[Death], None]) -> None:
+    def __init__(
+        self,
+        cluster: str,
+        spec: NodeSpec,
+        on_death: Callable[[Death], None],
+        on_output: Callable[[str], None] = lambda _: None,
+    ) -> None:
         self.spec: Final = spec
         self._cluster = cluster
+        self._on_output = on_output
+        self._forwarding: asyncio.Task[None] | None = None
         log = spec.directory.resolve() / "server.log"
         self._process = ChildProcess(spec.id, NODE_MODULE, (), log, on_death)
         self._started: Started | None = None
@@ -104,6 +113,7 @@ class NodeProcess:
         if self._started is None or not self.running:
             more = ["--rebuild", str(seconds_since_1970())] if rebuild else []
             said = await self._process.start(*self.spec.configure(self._cluster), *more)
+            self._forwarding = in_background(self._process.forward_output(self._on_output))
             address = f"{LOOPBACK}:{said['port']}"
             self._started = Started(address, said["pid"], Incarnation(said["incarnation"]))
         return self._started
@@ -136,13 +146,20 @@ class NodeProcess:
 class ClusterProcesses:
     """The processes of all nodes of a cluster.
 
-    ``on_death`` is called for each node that ends without being asked to.
+    ``on_death`` is called for each node that ends without being asked to, and ``on_output`` for
+    each line that a node prints about its elections.
     """
 
     def __init__(
-        self, cluster: str, specs: Iterable[NodeSpec], on_death: Callable[[Death], None]
+        self,
+        cluster: str,
+        specs: Iterable[NodeSpec],
+        on_death: Callable[[Death], None],
+        on_output: Callable[[str], None] = lambda _: None,
     ) -> None:
-        self.nodes: Final = {spec.id: NodeProcess(cluster, spec, on_death) for spec in specs}
+        self.nodes: Final = {
+            spec.id: NodeProcess(cluster, spec, on_death, on_output) for spec in specs
+        }
 
     async def start_all(self, *, rebuild: bool = False) -> dict[NodeId, Started]:
         """Start all nodes in parallel; ``rebuild`` lets them start with lost or damaged data.

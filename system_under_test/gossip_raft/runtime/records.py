@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import logging
 import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -155,6 +156,7 @@ def log_to(file: Path) -> None:
 # Copy the trace events that matter to operators (role changes, stops) into ``server.log``.
 
 log = logging.getLogger(__name__)
+role_log = log.getChild("role")
 
 
 class LoggedRecorder:
@@ -168,8 +170,16 @@ class LoggedRecorder:
         for event in events:
             match event:
                 case RoleChanged(role=role, term=term):
-                    log.info("role changed", extra={"fields": {"role": role, "term": term}})
+                    role_log.info("role changed", extra={"fields": {"role": role, "term": term}})
                 case Stopped(reason=reason):
                     log.info("node ended", extra={"fields": {"reason": reason}})
                 case _:
                     pass
+
+
+def print_role_changes(node: str) -> None:
+    """Also print each role change of ``node`` on stdout, as in "n0 is leader in term 2"."""
+    handler = logging.StreamHandler(sys.stdout)
+    line = "{node} is {fields[role]} in term {fields[term]}"
+    handler.setFormatter(logging.Formatter(line, style="{", defaults={"node": node}))
+    role_log.addHandler(handler)

@@ -168,7 +168,7 @@ async def _serve(
         )
         for node in nodes
     ]
-    cluster = ClusterProcesses(known.cluster, specs, died)
+    cluster = ClusterProcesses(known.cluster, specs, died, console.print)
     gateway = GatewayProcess(known.file, data / "gateway.log", died)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):

@@ -67,6 +67,18 @@ def test_parts_in_different_terminals_form_a_cluster(tmp_path: Path) -> None:
     assert "--rebuild restores them" in done.stderr
 
 
+@pytest.mark.live
+@pytest.mark.parametrize("typed", ["node n0", f"up --configuration {FILE_NAME}"])
+def test_a_node_in_a_terminal_prints_its_elections(tmp_path: Path, typed: str) -> None:
+    configure(tmp_path, [f"{LOOPBACK}:0"], {})
+    started, printed = command("cluster", *typed.split()), tmp_path / "stdout"
+    with printed.open("w") as out, subprocess.Popen(started, cwd=tmp_path, stdout=out) as part:
+        try:
+            eventually(lambda: "n0 is leader in term 1" in printed.read_text().splitlines())
+        finally:
+            part.kill()
+
+
 @pytest.mark.parametrize(
     ("typed", "address", "more", "said"),
     [
