@@ -13,6 +13,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     parse_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
+from tests.processes import ROOT
 
 FILE = Path("cluster-configuration.json")
 
@@ -183,3 +184,10 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     (tmp_path / "binary").write_bytes(b'{"cluster": "\xff"}')
     with pytest.raises(ConfigurationError, match="binary: not UTF-8 at byte 13"):
         load_configuration(tmp_path / "binary")
+
+
+def test_the_file_of_the_repository_is_the_one_that_the_documentation_describes() -> None:
+    configuration = load_configuration(ROOT / FILE)
+    assert len(configuration.addresses) == 3
+    assert f"http://{configuration.gateway}/put_all" in (ROOT / "README.md").read_text()
+    assert configuration.file.read_text() in (ROOT / "docs" / "cluster.md").read_text()

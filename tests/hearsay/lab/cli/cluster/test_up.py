@@ -150,7 +150,7 @@ def sound(data: Path) -> set[str]:
 
 
 def test_status_without_a_configuration_is_bad_input(tmp_path: Path) -> None:
-    done = hearsay_here("cluster", "status", "--data", tmp_path)
+    done = hearsay_here("cluster", "status", cwd=tmp_path)
     assert done.returncode == 2
     assert "start one: hearsay cluster up" in done.stderr
     assert len(done.stderr.splitlines()) == 1
