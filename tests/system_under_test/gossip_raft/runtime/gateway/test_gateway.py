@@ -22,11 +22,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, TooManyObjects
-from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
-    GatewayService,
-    RawObjects,
-    parse_objects,
-)
+from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import parse_objects
+from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService, RawObjects
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster

@@ -12,11 +12,8 @@ import pytest
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import ReadKeys, Results
 from hearsay.system_under_test.gossip_raft.core.types import Executed, LogIndex, Position, Term
-from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
-    GatewayHttp,
-    GatewayService,
-    RawObjects,
-)
+from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import GatewayHttp
+from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService, RawObjects
 
 TIME_S = 10
 
