@@ -39,7 +39,7 @@ class CasRegisterWorkload(Register):
         rest = number // 100
         value = self.value_min + pick(self.value_distribution, self.values, rest)
         match super().call(key, process, number):
-            case Write(key=name):
+            case Write(key=name, value=int()):
                 return Write(name, value)
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.

@@ -3,7 +3,7 @@
 Every value is written only once to its key.  Two thirds of the compare-and-sets expect the value
 that the key was last seen to hold.  The rest expect the key to be empty, so that some fail even if
 calls never overlap.  A compare-and-set that fails returns the value that it found, so it reveals as
-much as a read.
+much as a read.  With --option deletes-percent, some writes delete their key: they write None.
 
 Finds: stale and dirty reads, lost and repeated writes, compare-and-sets that succeed twice, and
 answers that belong to another call.
@@ -31,6 +31,9 @@ FOUND: Final = Shape(
     lambda value: is_single(value) and not isinstance(value, bool),
 )
 
+DELETES_PERCENT: Final = 20
+"""A share of deletes that leaves most keys present most of the time."""
+
 
 class Register(MixedWorkload):
     """Reads, writes and compare-and-sets; the n-th call on a key writes the value n."""
@@ -43,11 +46,15 @@ class Register(MixedWorkload):
     writes_percent: int = option(
         50, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
     )
+    deletes_percent: int = option(
+        0, "percentage of plain writes that delete the key, as Write(key, None)", most=100
+    )
 
     def update(self, key: Key, number: int) -> Call:
         changes_percent = 100 - self.reads_percent
         if (number % 100 - self.reads_percent) * 100 < changes_percent * self.writes_percent:
-            return Write(key.name, key.unique)
+            deletes = number // 10**7 % 100 < self.deletes_percent
+            return Write(key.name, None if deletes else key.unique)
         expected = key.observed if number // 100 % 3 else None
         return CompareAndSet(key.name, expected, key.unique)
 

@@ -21,6 +21,7 @@ from hearsay import (
     Acquire,
     Call,
     Campaign,
+    Defaults,
     Failed,
     Files,
     Logs,
@@ -173,6 +174,8 @@ class Client(Gateway):
         ]
         writes = [
             {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
+            if value is not None
+            else {"request_delete_range": {"key": encode(key)}}
             for key, value in self.written.items()
         ]
         answer = self.ask("kv/txn", {"compare": unchanged, "success": writes})
@@ -235,6 +238,9 @@ class Etcd(Replicated, Reconfigurable):
     # A node that was just removed panics if it is asked for its status; it would exit anyway.
     # https://github.com/etcd-io/etcd/issues/21966
     logs = Logs(alarms=("panic: (?!failed to find local ID)", "data corruption"))
+    defaults = Defaults(
+        options={it: {"deletes-percent": 20} for it in ("register", "cas-register")}
+    )
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0
     fsync: bool = True
