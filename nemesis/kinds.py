@@ -1,8 +1,8 @@
 """The thirteen kinds of faults and their variants, such as "partition" and "partition:bridge".
 
 Each of these names stands for a list of *forms*.  A form is a single fault, such as "isolate the
-leader", or a ``FaultSeries``.  The form that is aimed at the leader comes first.  A kind alone has
-the forms of its *usual* variants; the other variants must be named.
+leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The form that is aimed at the leader comes
+first.  A kind alone has the forms of its *usual* variants; the other variants must be named.
 """
 
 from __future__ import annotations
@@ -120,7 +120,17 @@ class FaultSeries:
         )
 
 
-Form: TypeAlias = Fault | FaultSeries
+@dataclass(frozen=True, slots=True)
+class Simultaneous:
+    """Faults that begin together, in this order, and end together."""
+
+    faults: tuple[Fault, ...]
+
+    def describe(self) -> str:
+        return ", and ".join(fault.describe() for fault in self.faults)
+
+
+Form: TypeAlias = Fault | FaultSeries | Simultaneous
 Forms: TypeAlias = Callable[[Sequence[NodeId]], Sequence[Form]]
 
 
@@ -166,6 +176,11 @@ def variants_of(kind: str) -> list[str]:
     return [name for name in FAULT_KINDS if name.startswith(f"{kind}:")]
 
 
+def with_variants(name: str) -> list[str]:
+    """Return ``name`` and, if it is a stock kind, its variants."""
+    return [name, *variants_of(name)]
+
+
 def is_usual(name: str) -> bool:
     """Return whether ``name`` is a variant that its kind alone stands for, among others."""
     if name not in variants_of(kind := without_variant(name)):
@@ -190,14 +205,19 @@ def steps_of(form: Form, at_ns: int, duration_ns: int) -> Sequence[Timed]:
     """Return the timed faults of ``form``; a series may take longer than ``duration_ns``."""
     if isinstance(form, FaultSeries):
         return form.steps(at_ns, duration_ns)
-    return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=form),)
+    return [
+        Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=fault)
+        for fault in faults_of([form])
+    ]
 
 
 def faults_of(forms: Iterable[Form]) -> tuple[Fault, ...]:
-    """Return the distinct faults in ``forms``, with each ``FaultSeries`` unpacked."""
+    """Return the distinct faults in ``forms``, with those that have several unpacked."""
     found: dict[Fault, None] = {}
     for form in forms:
-        found |= dict.fromkeys(form.faults if isinstance(form, FaultSeries) else (form,))
+        found |= dict.fromkeys(
+            form.faults if isinstance(form, FaultSeries | Simultaneous) else (form,)
+        )
     return tuple(found)
 
 

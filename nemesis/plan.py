@@ -262,7 +262,10 @@ def _paced(
         limits = _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(form, ClockFault) else usual
         first, *rest = steps_of(form, at_ns, min(drawn(limits), last_ns - at_ns))
         holds = not is_brief and not isinstance(form, FaultSeries)
-        coming = [replace(first, waits=waits, holds=holds), *rest]
+        coming = [
+            replace(first, waits=waits, holds=holds),
+            *(replace(step, holds=holds) for step in rest),
+        ]
         if follow is not None:
             coming = [*chain(*follow(coming, next(forms), drawn(_EVENT_MS)))]
         steps += (step for step in coming if step.end_ns <= last_ns)

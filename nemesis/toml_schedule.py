@@ -27,6 +27,7 @@ from hearsay.nemesis.kinds import (
     KINDS,
     SAMPLE_NODES,
     FaultSeries,
+    Simultaneous,
     faults_of,
     forms_of,
     variants_of,
@@ -201,6 +202,9 @@ class _Table:
         if name in FAULT_KINDS and isinstance(first, FaultSeries):
             single = kind_of(first.faults[0])
             raise self._wrong("kind", f"{name} is a series; repeat {single} with every and times")
+        if isinstance(first, Simultaneous):
+            kinds = " and ".join(map(kind_of, first.faults))
+            raise self._wrong("kind", f"{name} is several faults; schedule {kinds} at one time")
         return faults_of([first])[0]
 
     def _nested(self, field: str, tag: str, union: object) -> Any:
