@@ -73,6 +73,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         failed_over: The kinds of the faults under which the leader changed.
         stall_ns: The longest stall of all calls.
         read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
+        exercised: The answer of ``Inspector.exercised``.
     """
 
     faults: int = 0
@@ -85,6 +86,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     stall_ns: int = 0
     read_stall_ns: int = 0
     change_stall_ns: int = 0
+    exercised: dict[str, int] = {}
 
     def __add__(self, other: Impact) -> Impact:
         return Impact(
@@ -98,6 +100,10 @@ class Impact(Struct, frozen=True, kw_only=True):
             stall_ns=max(self.stall_ns, other.stall_ns),
             read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
             change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
+            exercised={
+                name: self.exercised.get(name, 0) + other.exercised.get(name, 0)
+                for name in self.exercised | other.exercised
+            },
         )
 
     def __str__(self) -> str:

@@ -125,7 +125,10 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
         stalls = list(stalls_of(journal.events, history, nodes))
-        impact = impact_of(besides_calls, history, nodes, stalls)
+        impact = structs.replace(
+            impact_of(besides_calls, history, nodes, stalls),
+            exercised=dict(ask(inspector.exercised, kind=Mapping, each=int)),
+        )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
         is_paced = any(isinstance(it, Opened) and it.is_paced for it in besides_calls[:1])

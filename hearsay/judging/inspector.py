@@ -95,6 +95,13 @@ class Inspector:
         """Return remarks that are printed with the verdict, such as "n1 wrote no log"."""
         return ()
 
+    def exercised(self) -> Mapping[str, int]:
+        """Return how often the nodes did each thing worth testing, such as ``{"compactions": 3}``.
+
+        A campaign adds these up for its live runs, and names those that stay 0 as never reached.
+        """
+        return {}
+
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
         """Return events of the nodes that are not in ``Node.trace``; roles and logs are drawn."""
         return {}

@@ -1,13 +1,17 @@
-"""The kinds of faults that only the built-in cluster has, because they name its RPCs."""
+"""The kinds of faults that only the built-in cluster has; most of them name its RPCs."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import Final
 
+from hearsay.base.names import SECOND
 from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.faults.clock import SkewClock
 from hearsay.nemesis.faults.network import Isolate, OneWay
-from hearsay.nemesis.kinds import FaultKind, always
+from hearsay.nemesis.faults.operator import TransferLeadership
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.kinds import FaultKind, Simultaneous, always
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader
 
@@ -15,6 +19,7 @@ _GOSSIP: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
 _PULLS: Final = RpcFault(
     RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
 )
+_TAKEOVERS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("TimeoutNowRPC",))
 
 GOSSIP_CUT: Final = FaultKind(
     "heartbeats are lost, but all other messages arrive",
@@ -32,8 +37,41 @@ PULL_CUT: Final = FaultKind(
         Isolate(Follower(), how=_PULLS),
     ),
 )
+TRANSFER_CUT: Final = FaultKind(
+    "leadership is transferred while links that the transfer needs are cut",
+    always(
+        *(
+            Simultaneous((cut, TransferLeadership(Follower())))
+            for cut in (
+                Isolate(Leader(), how=_TAKEOVERS),
+                Isolate(Leader(), how=_PULLS),  # The successor cannot catch up.
+                OneWay(All(), Leader()),  # The leader does not learn that it has a successor.
+            )
+        )
+    ),
+)
+CLOCK_FAILOVER: Final = FaultKind(
+    "the leader is lost, and all wall clocks jump before another is elected",
+    always(
+        *(
+            Simultaneous((loss, SkewClock(All(), offset_s * SECOND)))
+            for loss, offset_s in (
+                (Isolate(Leader()), -3_600),
+                (Kill(Leader()), -3_600),
+                (Isolate(Leader()), 3_600),
+            )
+        )
+    ),
+)
+"""Only live nodes have wall clocks."""
 
 SIMULATED: Final = replace(
-    STOCK, kinds={**STOCK.kinds, "gossip-cut": GOSSIP_CUT, "pull-cut": PULL_CUT}
+    STOCK,
+    kinds={
+        **STOCK.kinds,
+        "gossip-cut": GOSSIP_CUT,
+        "pull-cut": PULL_CUT,
+        "transfer-cut": TRANSFER_CUT,
+    },
 )
 """All faults that the simulator injects."""

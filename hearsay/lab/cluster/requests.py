@@ -7,6 +7,7 @@ workloads, because recording a timeout as a failure would make checkers report f
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from typing import Any, Final, assert_never
 
 from hearsay.base.errors import BadInput
@@ -117,6 +118,8 @@ def _request(call: Call, consistency: Consistency) -> Request:
     match call:
         case Read(key=key):
             return ReadKeys((key,), consistency)
+        case Write(key=key, value=None):
+            return Execute((core.Delete(key),))
         case Write(key=key, value=value):
             return Execute((core.Put(key, _stored(value)),))
         case CompareAndSet(key=key, expected=expected, replacement=replacement):
@@ -209,7 +212,7 @@ def outcome_of(call: Call, ending: Ending) -> Outcome:
         case CallAnswered(reply=Values(values=values)) if isinstance(call, Txn):
             return _ok(call, values)
         case CallAnswered(reply=LogEntries() as page) if isinstance(call, Read):
-            return _log_read(page)
+            return _log_page(page)
         case CallAnswered(reply=reply):
             return Indeterminate(f"malformed answer: {reply}")
         case CallRefused(reason=reason):
@@ -254,17 +257,22 @@ def json_of_entry(element: Scalar) -> str:
     return json.dumps({} if element is None else {_ELEMENT: _stored(element)})
 
 
-def _log_read(page: LogEntries) -> Outcome:
-    """Return the outcome of a log read, whose value is the tuple (n, element, element, ...).
+def outcome_of_log_read(dropped: int, entries: Iterable[Any]) -> Outcome:
+    """Return the outcome of a log read, whose value is the tuple (dropped, element, element, ...).
 
-    The first n raw entries were dropped by compaction. The elements are the values of the rest.
+    Compaction has ``dropped`` so many raw entries; ``entries`` are the JSON objects of the rest.
     """
-    raw = [command for entry in page.entries for command in entry.commands]
     try:
-        elements = [_element(json.loads(command.json)) for command in raw]  # type: ignore[union-attr]
+        return Ok((dropped, *map(_element, entries)))
     except (AttributeError, ValueError, TypeError, KeyError):
         return Indeterminate("malformed answer: a log entry is not in this workload's format")
-    return Ok((page.compacted.commands, *elements))
+
+
+def _log_page(page: LogEntries) -> Outcome:
+    raw = (command for entry in page.entries for command in entry.commands)
+    # Parsed lazily, so that a command which is not raw JSON makes the answer malformed.
+    objects = (json.loads(command.json) for command in raw)  # type: ignore[union-attr]
+    return outcome_of_log_read(page.compacted.commands, objects)
 
 
 def _element(entry: dict[str, Any]) -> Any:

@@ -1,6 +1,6 @@
 """The built-in cluster: Raft in which followers pull entries; the default system.
 
-It is described to Hearsay as any other system is.  Its options are --bug and --reads.
+It is described to Hearsay as any other system is.  --bug and --reads set two of its options.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
 from hearsay.histories.call import Call, Outcome
 from hearsay.lab.cluster.client_log import ClientLog
+from hearsay.lab.cluster.gateway_client import ACK_PORT, HTTP_PORT, GatewayClient, gateway_problem
 from hearsay.lab.cluster.requests import (
     GRACE_MS,
     outcome_of,
@@ -25,7 +26,8 @@ from hearsay.lab.cluster.requests import (
     session_timeouts,
 )
 from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
-from hearsay.lab.own_faults import GOSSIP_CUT, PULL_CUT
+from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
+from hearsay.lab.own_faults import CLOCK_FAILOVER, GOSSIP_CUT, PULL_CUT, TRANSFER_CUT
 from hearsay.nemesis.conditions import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
@@ -45,7 +47,12 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
-from hearsay.system_under_test.gossip_raft.runtime.cluster import NODE_MODULE, NodeSpec
+from hearsay.system_under_test.gossip_raft.runtime.cluster import (
+    GATEWAY_MODULE,
+    NODE_MODULE,
+    NodeSpec,
+)
+from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     HEADER_BYTES,
     is_snapshot,
@@ -60,12 +67,16 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 )
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import module_command
-from hearsay.system_under_test.settings import Campaign, Clients, Files
+from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files
 from hearsay.system_under_test.system import Reconfigurable, Replicated, Settling
 from hearsay.workloads.options import option
+from hearsay.workloads.register import DELETES_PERCENT
 
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
+ELECTIONS_MAX: Final = 3
+STALL_SLACK_S: Final = 4.0
+"""A stall may last for ``ELECTIONS_MAX`` elections, and this long for catching up and redirects."""
 SHARING_RATE_MIN_HZ: Final = 500
 """From this rate on, processes share connections and ``Redirects``, which saves most messages.
 
@@ -84,7 +95,7 @@ def _last_record(file: Path) -> int:
     return start
 
 
-class GossipRaft(Replicated, Reconfigurable):
+class GossipRaft(Tuning, Replicated, Reconfigurable):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
     messages = "grpc"
@@ -101,13 +112,44 @@ class GossipRaft(Replicated, Reconfigurable):
     clients = Clients(
         smart=True, never_blocks=True, grace_ms=GRACE_MS, interleaves_transactions=False
     )
-    campaign = Campaign(nodes=(5, 1))
+    defaults = Defaults(
+        options={it: {"deletes-percent": DELETES_PERCENT} for it in ("register", "cas-register")}
+    )
+    recovery_timeout_s = 30.0
     gossip_cut = GOSSIP_CUT
     pull_cut = PULL_CUT
+    transfer_cut = TRANSFER_CUT
+    clock_failover = CLOCK_FAILOVER
 
     bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
     reads: Literal["linearizable", "local", "lease"] = "linearizable"
     retries: Literal["none", "exactly-once"] = "none"
+    gateway: bool = option(
+        False,
+        "run a gateway beside each node, for the workload log and for reads of one key over HTTP",
+    )
+
+    @property
+    def ports(self) -> Sequence[str]:  # type: ignore[override]
+        return ("client", HTTP_PORT, ACK_PORT) if self.gateway else ("client",)
+
+    @property
+    def stall_max_s(self) -> float:  # type: ignore[override]
+        return STALL_SLACK_S + ELECTIONS_MAX * self.election_timeout_max_ms / 1000
+
+    @property
+    def campaign(self) -> Campaign:
+        return Campaign(
+            variants={
+                **LIVE_VALUES,
+                "reads": ("lease",),
+                "retries": ("exactly-once",),
+                "gateway": (True,),
+            },
+            nodes=(5, 1),
+            # Leases rely on the rate of monotonic clocks, but not on wall clocks.
+            tolerates=lambda kind: self.reads != "lease" or kind != "clock:rate",
+        )
 
     def for_run(self, options: RunOptions) -> Self:
         self._options = options
@@ -122,7 +164,7 @@ class GossipRaft(Replicated, Reconfigurable):
 
     # --- life cycle ------------------------------------------------------------
 
-    async def command(self, node: Node) -> list[str]:
+    async def command(self, node: Node) -> list[str] | list[list[str]]:
         if node.starts:  # After its failures, the old connection would wait before the next try.
             await self.control.disconnect(NodeId(node.name))
         spec = NodeSpec(
@@ -130,6 +172,9 @@ class GossipRaft(Replicated, Reconfigurable):
             address=_address(node),
             peers=_peers(node),
             directory=node.directory,
+            timing=self.timing(node.workload),
+            topology=self.topology(),
+            gateway=f"{node.host}:{node.port(HTTP_PORT)}" if self.gateway else None,
             bug=self.bug or None,
             seed=self._options.stream("node", node.name).getrandbits(32),
         )
@@ -137,7 +182,18 @@ class GossipRaft(Replicated, Reconfigurable):
         arguments.append("--quiet")
         if node.is_damaged:
             arguments += ["--rebuild", str(seconds_since_1970())]
-        return [*module_command(NODE_MODULE), *arguments]
+        program = [*module_command(NODE_MODULE), *arguments]
+        # As a program of the node, the gateway has its links, and is killed and paused with it.
+        return [program, self._gateway_command(node)] if self.gateway else program
+
+    def _gateway_command(self, node: Node) -> list[str]:
+        return [
+            *module_command(GATEWAY_MODULE),
+            *("--configuration", str(node.directory / FILE_NAME)),
+            *("--timeout", str(self._options.operation_timeout_ms / 1000)),
+            *("--ack-port", str(node.port(ACK_PORT))),
+            *("--ack-address", node.address_of(node.name, ACK_PORT)),
+        ]
 
     def setup(self, nodes: Sequence[Node]) -> None:
         run = _run_of(nodes[0])
@@ -168,7 +224,9 @@ class GossipRaft(Replicated, Reconfigurable):
             witness=self._client_log.record_attempt,
             redirects=self._redirects,
         )
-        return SessionClient(session, node.workload, Consistency(self.reads))
+        reads = Consistency(self.reads)
+        gateway = GatewayClient(node, reads) if self.gateway else None
+        return SessionClient(session, node.workload, reads, gateway)
 
     # --- observation -----------------------------------------------------------
 
@@ -185,10 +243,13 @@ class GossipRaft(Replicated, Reconfigurable):
 
     async def unsettled(self, nodes: Sequence[Node]) -> Settling:
         names, statuses = _names(nodes), await self.control.statuses()
-        if (reason := disagreement(names, statuses)) is None:
-            return Settling(summary=rest(statuses[names[0]]))
-        disconnected = disconnection(names, statuses)
-        return Settling(reason=reason, disconnected=disconnected, waits=waits(names, statuses))
+        if (reason := disagreement(names, statuses)) is not None:
+            disconnected = disconnection(names, statuses)
+            return Settling(reason=reason, disconnected=disconnected, waits=waits(names, statuses))
+        for node in nodes if self.gateway else ():
+            if (problem := await gateway_problem(node)) is not None:
+                return Settling(reason=problem, disconnected=problem)
+        return Settling(summary=rest(statuses[names[0]]))
 
     # --- membership ------------------------------------------------------------
 
@@ -252,16 +313,26 @@ class SessionClient:
     """A client that translates calls into requests of one session, and replies into outcomes.
 
     Read requests use the consistency level given as ``reads``, unless the workload itself
-    asks for a level weaker than linearizable.
+    asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
     """
 
-    def __init__(self, session: GrpcClient, workload: str, reads: Consistency) -> None:
+    def __init__(
+        self,
+        session: GrpcClient,
+        workload: str,
+        reads: Consistency,
+        gateway: GatewayClient | None = None,
+    ) -> None:
+        self._gateway = gateway
         self._session = session
         self._workload = workload
         self._reads = reads
         self.asked = ""
 
     async def call(self, call: Call) -> Outcome:
+        if self._gateway is not None and self._gateway.has_route(call):
+            self.asked = ""
+            return await self._gateway.call(call)
         request = request_of(call, self._workload, self._reads)
         ending = await self._session.call(request)
         self.asked = self._session.asked or ""
@@ -269,6 +340,8 @@ class SessionClient:
 
     async def close(self) -> None:
         await self._session.close()
+        if self._gateway is not None:
+            await self._gateway.close()
 
 
 # --------------------------------------------------------------------------------------

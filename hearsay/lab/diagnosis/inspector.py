@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import structs
 
 from hearsay.checker.base import Budget
+from hearsay.checker.transfers import check_transfers
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.trace import Answered, NodeEvent
 from hearsay.histories.history import History
@@ -19,6 +20,7 @@ from hearsay.judging.inspector import Inspector
 from hearsay.judging.messages import Messages, nearest
 from hearsay.lab.cluster.client_log import Attempt, by_operation, read_attempts
 from hearsay.lab.cluster.requests import request_of
+from hearsay.lab.diagnosis.exercised import exercised_in
 from hearsay.lab.diagnosis.messages import Write, capture, derived_messages
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.simulated.checks import checks_of_traces
@@ -44,13 +46,19 @@ class RaftInspector(Inspector):
     def check(self, budget: Budget) -> Mapping[str, Verdict]:
         world = world_of(self._run, self.record)
         checks = checks_of_traces(self.events, self.traces(), world, budget)
-        return {name: check() for name, check in checks.items()}
+        verdicts = {name: check() for name, check in checks.items()}
+        if world is None and (failed := check_transfers(self.events, self.traces())) is not None:
+            verdicts["transfers"] = failed
+        return verdicts
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
         return self._diagnoser.of(anomaly)
 
     def warnings(self) -> Sequence[str]:
         return self._read[1]
+
+    def exercised(self) -> Mapping[str, int]:
+        return exercised_in(self.traces())
 
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
         return self._read[0]

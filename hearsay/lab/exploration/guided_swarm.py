@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 from msgspec import structs
 
 from hearsay.base.names import MS, PPM, SECOND
+from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, draw
 from hearsay.nemesis.plan import Pace
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -50,8 +51,6 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("lossy", "slow", "kill"),
 }
 """Maps each ``Need`` (a circumstance that triggers bugs) to the kinds of faults that cause it."""
-ENTRIES_BYTES_MAX: Final = 1_000
-"""A limit on the bytes in a batch of entries, so low that a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
 """Calls per second in runs that hunt for bugs that show only when clients are mostly idle.
 
@@ -304,16 +303,12 @@ def coarse(draft: Draft) -> Draft:
 
 def compacting(rng: random.Random) -> Settings:
     """Pick random snapshot settings that make nodes compact their logs all the time."""
-    return {
-        "snapshot_entries_max": rng.choice((1, 3, 10, 100)),
-        "log_keep": rng.choice((0, 1, 5, 50)),
-        "snapshot_chunk_bytes": rng.choice((2_000, 20_000, 256 * 1024)),
-    }
+    return {name: draw(rng, name) for name in COMPACTING}
 
 
 def narrow(rng: random.Random) -> Settings:
     """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
     return {
         "batch_bytes_max": ENTRIES_BYTES_MAX,
-        "uncommitted_bytes_max": rng.choice((500, 2_000)),
+        "uncommitted_bytes_max": draw(rng, "uncommitted_bytes_max"),
     }

@@ -36,6 +36,7 @@ class NodeSpec:
         bug: The name of the mutant to run, if any.
         seed: Seed of its election timeouts; ``None`` draws one from the OS.
         members: The initial members of the cluster; ``None`` for this node and all its peers.
+        gateway: The address of a gateway that shares its configuration file, if there is one.
     """
 
     id: NodeId
@@ -47,6 +48,7 @@ class NodeSpec:
     seed: int | None = None
     topology: Mapping[str, int | str] = field(default_factory=dict)
     members: tuple[NodeId, ...] | None = None
+    gateway: str | None = None
 
     def configure(self, cluster: str) -> list[str]:
         """Write the node's configuration file; return the arguments for ``NODE_MODULE``."""
@@ -56,6 +58,7 @@ class NodeSpec:
             cluster,
             # Sorted because all nodes must list the members in the same order.
             dict(sorted({**self.peers, self.id: self.address}.items())),
+            gateway=self.gateway,
             timing=self.timing,
             topology=self.topology,
             members=self.members,

@@ -1,0 +1,95 @@
+"""Make the calls of a workload over HTTP, through the gateway that runs beside a node."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Final
+
+import httpx
+
+from hearsay.histories.call import Append, Call, Failed, Indeterminate, Ok, Outcome, Read, Txn
+from hearsay.lab.cluster.requests import json_of_entry, outcome_of_log_read, request_of
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys, ReadLog
+from hearsay.system_under_test.node import Node
+from hearsay.workloads.log import WORKLOAD as RAW_LOG
+
+HTTP_PORT: Final = "gateway"
+ACK_PORT: Final = "acknowledgements"
+STATUS_TIMEOUT_S: Final = 3.0
+
+
+class GatewayClient:
+    """A client of the gateway of ``node``.
+
+    The gateway has routes for the calls of the workload "log", and for reads of one key.  ``reads``
+    is the consistency of the latter.  The driver limits the time of a call.
+    """
+
+    def __init__(self, node: Node, reads: Consistency) -> None:
+        self._workload = node.workload
+        self._reads = reads
+        self._http = _connect(node, timeout_s=None)
+        self._has_answered = False
+
+    def has_route(self, call: Call) -> bool:
+        return self._workload == RAW_LOG.name or isinstance(call, Read)
+
+    async def call(self, call: Call) -> Outcome:
+        """Make a call that ``has_route``."""
+        if not self._has_answered:
+            # A proxy accepts the connection even if the gateway is down.  Without this request,
+            # the outcome of every call would be unknown for as long as that lasts.
+            try:
+                await self._http.head("/")
+            except httpx.TransportError:
+                return Failed("no connection to the gateway")
+            self._has_answered = True
+        try:
+            return await self._request(call)
+        except httpx.TransportError as error:
+            return Indeterminate(f"the connection to the gateway broke: {type(error).__name__}")
+
+    async def close(self) -> None:
+        await self._http.aclose()
+
+    async def _request(self, call: Call) -> Outcome:
+        match request_of(call, self._workload, self._reads):
+            case ReadLog():
+                answer = await self._http.get("/log")
+                if answer.is_success:
+                    return outcome_of_log_read(int(answer.headers["Log-First"]), answer.json())
+            case ReadKeys(keys=(key,), consistency=consistency):
+                answer = await self._http.get(
+                    f"/kv/{key}", params={"consistency": consistency.value}
+                )
+                if answer.is_success:
+                    return Ok(answer.json()["value"])
+            case _:
+                assert isinstance(call, Txn), call
+                texts = (json_of_entry(it.element) for it in call.micro if isinstance(it, Append))
+                answer = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
+                if answer.is_success:
+                    return Ok()
+        reason = f"HTTP {answer.status_code}: {answer.text}"
+        is_refused = answer.status_code == HTTPStatus.SERVICE_UNAVAILABLE or answer.is_client_error
+        return Failed(reason) if is_refused else Indeterminate(reason)
+
+
+async def gateway_problem(node: Node) -> str | None:
+    """Return why the gateway of ``node`` cannot serve; ``None`` if it hears all nodes."""
+    try:
+        async with _connect(node, STATUS_TIMEOUT_S) as http:
+            statuses = (await http.get("/status")).raise_for_status().json()["nodes"]
+    except httpx.HTTPError as error:
+        return f"the gateway of {node.name} does not answer: {type(error).__name__}"
+    silent = ", ".join(name for name, status in statuses.items() if status is None)
+    return f"the gateway of {node.name} does not hear {silent}" if silent else None
+
+
+def _connect(node: Node, timeout_s: float | None) -> httpx.AsyncClient:
+    return httpx.AsyncClient(
+        base_url=f"http://{node.host}:{node.port(HTTP_PORT)}",
+        timeout=timeout_s,
+        trust_env=False,  # A proxy in the environment would take the traffic off loopback.
+        verify=False,  # noqa: S501  There is no TLS, and loading certificates takes long.
+    )
