@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -34,10 +35,9 @@ from hearsay.driver.planning import node_names, plan_faults
 from hearsay.driver.system_file import prepare, with_defaults
 from hearsay.judging.asked import Unpromised
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.faults.clock import breaks_leases
 from hearsay.nemesis.faults.disk import TearLog, is_damage
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
-from hearsay.nemesis.kinds import faults_of, names_in
+from hearsay.nemesis.kinds import faults_of, names_in, why_unknown, with_variants
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import read_options, settings_in, stock_name, workload_of, workloads_of
@@ -55,6 +55,8 @@ _TIMINGS: Final = {
     "stall-every": (DEFAULT, "2000", "200"),
 }
 """What only a deterministic run can vary; see ``MachineSettings``."""
+_ALL_COMMANDS: Final = ("register", "append", "queue", "counter", "set", "list", "log")
+"""These workloads come first for the built-in cluster: together, they use all of its commands."""
 _IMPATIENT: Final = frozenset({AVAILABILITY, "unanswered"})
 """With these options of a workload, a call that times out counts against the system."""
 _STICKY: Final = ("sequential", "session", "causal", "monotonic", "pram", "read-your", "writes-")
@@ -75,20 +77,23 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     return system, options
 
 
-def choices_for(fixed: Mapping[str, Any]) -> Choices:
+def choices_for(fixed: Mapping[str, Any], pool: Sequence[str] = ()) -> Choices:
     """Return what can vary in live runs that have the ``fixed`` options, as the user typed them.
 
+    If ``pool`` names kinds of faults, runs get only these and their variants.
+
     Raises:
-        BadInput: No run can have these options.
+        BadInput: No run can have these options, or any fault of the pool.
     """
-    return _Survey(fixed).choices()
+    return _Survey(fixed, pool).choices()
 
 
 class _Survey:
     """Asks which values the options of a run may have, without making one."""
 
-    def __init__(self, fixed: Mapping[str, Any]) -> None:
+    def __init__(self, fixed: Mapping[str, Any], pool: Sequence[str]) -> None:
         self._fixed = dict(fixed)
+        self._pool = pool
         self._system, self._options = self._prepare()
         self._left_out: dict[str, list[str]] = defaultdict(list)
 
@@ -105,7 +110,8 @@ class _Survey:
         conflicts = list(self._conflicts_of_variants(values, workloads))
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._kinds(values, conflicts)
-            values |= {FAULTS: (NO_FAULTS, *kinds), AT_ONCE: ("1", "2", "3") if kinds else ()}
+            values[FAULTS] = tuple(kinds) if self._pool else (NO_FAULTS, *kinds)
+            values[AT_ONCE] = ("1", "2", "3") if kinds else ()
         if "schedule" not in self._fixed and (kinds or self._options.faults):
             some = {FAULTS: next(iter(kinds))} if kinds else {}
             values[AT_EVENTS] = () if self._obstacle({**some, AT_EVENTS: "yes"}) else ("no", "yes")
@@ -113,6 +119,7 @@ class _Survey:
             fixed=self._fixed,
             values={name: some for name, some in values.items() if some and self._is_open(name)},
             kinds=kinds,
+            has_pool=bool(self._pool),
             conflicts=tuple(conflicts),
             contended=tuple(filter(self._has_many_keys, workloads)),
             shares_nodes=overrides(self._system, "address"),
@@ -138,6 +145,9 @@ class _Survey:
         """Return whether the user has left the option or setting ``name`` to the campaign."""
         if name.startswith(SETTING):
             given = {SETTING + it.replace("-", "_") for it in settings_in(self._fixed)}
+            # These two settings of the built-in cluster can be given in another way, too.
+            given |= {SETTING + "reads"} if "reads" in self._fixed else set()
+            given |= {SETTING + "retries"} if "retries" in self._options.workload_options else set()
             return name.replace("-", "_") not in given
         return name not in self._fixed and name not in self._options.workload_options
 
@@ -154,7 +164,7 @@ class _Survey:
         """Return the default workload, and then the others that the system lists."""
         listed, entry = list(workloads_of(self._system)), SYSTEMS.get(self._options.system)
         if self._options.system == BUILT_IN:
-            listed = [*STEP_WORKLOADS, *WORKLOADS]
+            listed = [*_ALL_COMMANDS, *STEP_WORKLOADS, *WORKLOADS]
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:
@@ -178,14 +188,23 @@ class _Survey:
             option = defaults[name.replace("-", "_")]
             default = getattr(self._system, option.attribute)
             others = [text for text in texts if option.parse(text) != default]
+            others = [text for text in others if self._bears_fixed_faults(SETTING + name, text)]
             if others and self._is_open(SETTING + name):
                 found[SETTING + name] = (others[0], DEFAULT, *others[1:])
         return found
+
+    def _bears_fixed_faults(self, name: str, text: str) -> bool:
+        """Return whether a variant tolerates the user's faults as well as the system itself."""
+        variant, usual = self._variant(name, text).campaign, self._system.campaign
+        kinds = (it for kind in self._options.faults for it in with_variants(kind))
+        return all(variant.allows(kind) or not usual.allows(kind) for kind in kinds)
 
     def _of_clients(self) -> dict[str, tuple[str, ...]]:
         usual, entry = self._options.operation_timeout_ms, SYSTEMS.get(self._options.system)
         # With less time than its own default, a slow system would seem to hang.
         timeouts = [max(usual, LONG_TIMEOUT_MS), usual]
+        if self._pool:  # Its runs are dense, and the next fault waits for calls that hang.
+            timeouts = [usual, 2 * usual]
         if _IMPATIENT & self._options.workload_options.keys():
             timeouts = [usual]
         contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
@@ -234,9 +253,12 @@ class _Survey:
         """Return the possible kinds of faults; add the sizes and variants that rule one out."""
         sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
         largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
-        usual, reasons = _tolerated(self._system, largest)
-        by_value = {(NODES, size): _tolerated(self._system, it)[0] for size, it in sized.items()}
-        by_value |= {it: _tolerated(self._variant(*it), largest)[0] for it in _settings_in(values)}
+        tolerated = partial(_tolerated, self._candidates())
+        usual, reasons = tolerated(self._system, largest)
+        if self._pool and not usual:
+            raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
+        by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}
+        by_value |= {it: tolerated(self._variant(*it), largest)[0] for it in _settings_in(values)}
         conflicts += [
             (value, (FAULTS, kind))
             for value, kinds in by_value.items()
@@ -247,6 +269,14 @@ class _Survey:
             self._left_out[why].append(kind)
         return usual
 
+    def _candidates(self) -> list[str]:
+        """Return the kinds and variants among which runs choose, if the system supports them."""
+        catalogue = catalogue_of(self._system)
+        for kind in self._pool:
+            if kind not in catalogue.kinds:
+                raise BadOption("--fault_pool", why_unknown(kind, catalogue.kinds))
+        return [it for kind in self._pool for it in with_variants(kind)] or catalogue.distinct()
+
 
 def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
     names = (name for name in values if name.startswith(SETTING))
@@ -254,13 +284,13 @@ def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
 
 
 def _tolerated(
-    system: System, options: RunOptions
+    candidates: Iterable[str], system: System, options: RunOptions
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
     """Return the journal names of each possible kind of fault, and why not for each other."""
     nodes = node_names(options)
     catalogue = catalogue_of(system)
     supported, kinds, reasons = catalogue.supported(nodes), {}, {}
-    for kind in catalogue.distinct():
+    for kind in candidates:
         if kind not in supported:
             reasons[kind] = catalogue.why_not(kind, nodes)
         elif why := _beyond_guarantee(kind, system, options, catalogue):
@@ -276,8 +306,6 @@ def _beyond_guarantee(kind: str, system: System, options: RunOptions, catalogue:
     faults = faults_of(catalogue.forms(kind, nodes))
     if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"
-    if options.reads == "lease" and any(map(breaks_leases, faults)):
-        return "leases rely on clocks"
     for fault in faults:
         tears = isinstance(fault, TearLog) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):

@@ -4,6 +4,8 @@ A few minutes hold only some dozens of live runs, too few to leave them to chanc
 mixes of faults that have often found bugs, take turns by their weights; and each other option gets
 the value that is most overdue, given how often it was tried alone and with the run's other values.
 That is the greedy way to a covering array (Cohen et al. 1997, "The AETG system").
+
+A campaign file may name a *pool* of faults instead.  Its runs then try all of those soon.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from msgspec import Struct
 
 from hearsay.base.names import MS
 from hearsay.driver.planning import FAULT_MARGIN_S, read_fault_time
-from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS, is_usual, variants_of, without_variant
 from hearsay.nemesis.plan import Pace
 
 Value: TypeAlias = tuple[str, str]
@@ -58,6 +60,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         fixed: The options that the user has set, as they were typed.
         values: The values of each thing that varies, the most promising first.
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
+        has_pool: True if the user has named ``kinds``; the first is then part of every mix.
         conflicts: Pairs of values that no run can have together.
         contended: The workloads that can be told to use fewer keys.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
@@ -69,6 +72,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     fixed: dict[str, Any]
     values: dict[str, tuple[str, ...]]
     kinds: dict[str, tuple[str, ...]]
+    has_pool: bool = False
     conflicts: tuple[tuple[Value, Value], ...] = ()
     contended: tuple[str, ...] = ()
     shares_nodes: bool = False
@@ -83,6 +87,8 @@ class _Theme:
         weight: Its share of the runs.
         kinds: Those of them that the system supports are injected.
         own, others: The number of its own kinds, and of any kinds, that are added: the least tried.
+        is_single: True if it has nothing but the least tried variant.  One fault then hits the
+            same node again and again.
         always: Values that all its runs have; the other values of these options vary.
         at_first: Values that its first run has, and then every other one.
     """
@@ -91,6 +97,7 @@ class _Theme:
     kinds: tuple[str, ...] = ()
     own: int = 0
     others: int = 0
+    is_single: bool = False
     always: Mapping[str, str] = field(default_factory=dict)
     at_first: Mapping[str, str] = field(default_factory=dict)
 
@@ -121,6 +128,16 @@ _THEMES: Final = (
     _Theme(2.8, ("membership", "membership:storm", "partition"), at_first=_DENSE),
     _Theme(2.5, others=1, always=_PLAIN),
 )
+
+
+def _themes_of_pool(first: str) -> list[_Theme]:
+    return [
+        _Theme(4, (first,), others=3, always=_DENSE),
+        _Theme(3.5, (first,), others=3, always=_PLAIN),
+        _Theme(3, (first,), others=3, always={**_DENSE, AT_ONCE: "3"}),
+        _Theme(2.5, is_single=True, always=_PLAIN),
+        _Theme(2, (first,), others=2, always=_AT_EVENTS),
+    ]
 
 
 def sample(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
@@ -186,6 +203,8 @@ class _Order:
         self._themes = [theme for theme in _THEMES if self._is_possible(theme)]
         if FAULTS not in choices.values:  # The user has chosen them.
             self._themes = [_Theme(1)]
+        elif choices.has_pool:
+            self._themes = _themes_of_pool(next(iter(choices.kinds)))
         self._turns: Counter[int] = Counter()
         self._alone: Counter[Value] = Counter()
         self._together: Counter[tuple[Value, Value]] = Counter()
@@ -201,9 +220,7 @@ class _Order:
         number = min(range(len(themes)), key=lambda n: (1 + 2 * self._turns[n]) / themes[n].weight)
         theme, turn = themes[number], self._turns[number]
         self._turns[number] += 1
-        kinds = [kind for kind in theme.kinds if kind in self._choices.kinds]
-        kinds += self._least_tried(self._own, theme.own)
-        kinds += self._least_tried(self._choices.kinds, theme.others)
+        kinds = self._kinds(theme)
         chosen = [(FAULTS, kind) for kind in kinds or [NO_FAULTS]]
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
             chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
@@ -219,6 +236,16 @@ class _Order:
         if theme is _CALM and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = "2"
         return sampled
+
+    def _kinds(self, theme: _Theme) -> list[str]:
+        known = self._choices.kinds
+        if theme.is_single:
+            return self._least_tried((it for it in known if not variants_of(it)), 1)
+        kinds = [kind for kind in theme.kinds if kind in known]
+        kinds += self._least_tried(self._own, theme.own)
+        # A usual variant adds nothing to its kind.
+        others = (it for it in known if not (is_usual(it) and without_variant(it) in known))
+        return kinds + self._least_tried((it for it in others if it not in kinds), theme.others)
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
         return sorted(kinds, key=lambda it: self._alone[FAULTS, it] + self._rng.random())[:count]
@@ -238,7 +265,10 @@ class _Order:
                 self._together[(name, text), other] * (1 if other[0] == FAULTS else 0.1)
                 for other in chosen
             )
-            return (1 + tried) * _rarity(name, values.index(text)) * self._rng.uniform(1, 1.2)
+            # A pool's few runs shall differ as much as they can, so no setting goes first.
+            is_flat = self._choices.has_pool and name.startswith(SETTING)
+            rarity = 1 if is_flat else _rarity(name, values.index(text))
+            return (1 + tried) * rarity * self._rng.uniform(1, 1.2)
 
         return min(possible or values, key=cost)
 

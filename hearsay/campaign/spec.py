@@ -40,6 +40,10 @@ RANDOM_RUNS_MAX: Final = 10_000
 """Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+_ONLY_LIVE: Final = frozenset(
+    it.identifier for it in OPTIONS.values() if it.only_live and it.name != "system"
+)
+"""With another system, the simulated runs would test the wrong one."""
 
 
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -80,12 +84,17 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
         randomize: Vary the options that a live run leaves open; simulated runs always do.
+        fault_pool: Kinds of faults. Random runs get the first and some of the others, or one
+            variant alone.
+        share: The weight by which the matrix shares the time with the others.
         explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
         seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.
     """
 
     world: Literal["live", "simulated"]
     randomize: bool = False
+    fault_pool: tuple[str, ...] = ()
+    share: float = 1.0
     explore: str = RANDOM
     seeds: str | Fresh
 
@@ -114,7 +123,7 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
     """Read and validate a campaign file; return its ``Spec``, and a text that identifies it.
 
     Paths in the file are relative to it; those in the result, to the current directory.  ``typed``
-    has options of ``hearsay run`` that all runs get, whatever the file says.
+    has options of ``hearsay run`` that all runs get that can have them, whatever the file says.
 
     Raises:
         BadInput: The file or an option is wrong; the message names its line and field, or its flag.
@@ -130,7 +139,11 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
     )
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)
-    spec = replace(spec, matrix=tuple(_with_options(matrix, typed) for matrix in spec.matrix))
+    has_live = any(matrix.world == "live" for matrix in spec.matrix)
+    # Simulated runs lack some options.  Those are a mistake only if no run would have them.
+    shared = {name: it for name, it in typed.items() if not (has_live and name in _ONLY_LIVE)}
+    matrices = (_with_options(it, typed if it.world == "live" else shared) for it in spec.matrix)
+    spec = replace(spec, matrix=tuple(matrices))
     systems = set[str]()
     for number, matrix in enumerate(spec.matrix):
         try:
@@ -221,7 +234,7 @@ def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> t
     """Return all runs in the order in which to make them.
 
     Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
-    interleaved, so that all unfinished sets get the same share of the time. Within a set, every
+    interleaved, so that all unfinished sets get their ``share`` of the time. Within a set, every
     combination of options gets its first seed before any gets its second. So a campaign that runs
     out of time has tried as many combinations as possible.
 
@@ -237,7 +250,7 @@ def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> t
         for task in (
             _random(number, seeds, choices) if _is_random(matrix) else _listed(matrix, seeds)
         ):
-            places.append((seconds + task.expected_seconds / 2, number, task))
+            places.append(((seconds + task.expected_seconds / 2) / matrix.share, number, task))
             seconds += task.expected_seconds
     places.sort(key=lambda place: place[:2])
     probes = (
@@ -279,6 +292,8 @@ def _with_paths(matrix: Matrix, folder: Path) -> Matrix:
 def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:
     """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
     changes = dict(typed)
+    if typed.keys() & {"faults", "schedule"}:
+        changes["fault_pool"] = ()
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
         changes["seeds"] = f"{seed}..{seed + len(seeds_of(matrix.seeds)) - 1}"
     for option, name, values in _lists(matrix):
@@ -301,7 +316,8 @@ def _is_random(matrix: Matrix) -> bool:
 
 
 def _choices(matrix: Matrix) -> list[Choices]:
-    return [choices_for(fixed) for fixed in _typed(matrix)] if _is_random(matrix) else []
+    combined = _typed(matrix) if _is_random(matrix) else ()
+    return [choices_for(fixed, matrix.fault_pool) for fixed in combined]
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
@@ -371,6 +387,11 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         for problem in _bad_seeds(matrix.seeds):
             yield (*place, "seeds"), problem
             return
+        if not 0 < matrix.share < math.inf:
+            yield (*place, "share"), f"{matrix.share:g} must be a number above 0"
+        if matrix.fault_pool and (not _is_random(matrix) or matrix.faults or matrix.schedule):
+            needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
+            yield (*place, "fault_pool"), f"needs {needs}"
         for _, name, values in _lists(matrix):
             if not values:
                 yield (*place, name), "is empty, so there is nothing to run"

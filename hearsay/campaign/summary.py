@@ -33,6 +33,7 @@ from hearsay.checker.failover import FailoverAttempt, missing_failover
 from hearsay.checker.outages import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.quantities import format_count
+from hearsay.nemesis.kinds import is_usual, without_variant
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 
@@ -146,7 +147,8 @@ class Summary(Struct, frozen=True, kw_only=True):
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
         tasks: The number of planned runs; of extra ones, only those that were made.
         counts: The number of runs for each verdict.
-        faults: The number of runs in which each kind of fault was injected.
+        faults: The number of live runs in which each kind of fault was injected.
+        simulated_faults: The same for simulated runs.
         impact: What the faults of all live runs did.
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
@@ -169,6 +171,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     tasks: int
     counts: dict[str, int]
     faults: dict[str, int]
+    simulated_faults: dict[str, int] = {}
     impact: Impact = Impact()
     checked: dict[str, int]
     invariants: tuple[str, ...]
@@ -193,7 +196,12 @@ class Summary(Struct, frozen=True, kw_only=True):
     @property
     def made(self) -> dict[str, int]:
         """Return the numbers of "live" and "simulated" runs that were made, if any were planned."""
-        return {world: counts.total() for world, counts in _by_world(self.table).items()}
+        return {world: counts.total() for world, counts in self.by_world.items()}
+
+    @property
+    def by_world(self) -> Mapping[str, Counter[str]]:
+        """Return the number of runs for each verdict, for "live" and "simulated" runs apart."""
+        return _by_world(self.table)
 
 
 def summarize(
@@ -232,7 +240,8 @@ def summarize(
         exit_code=code,
         tasks=len(planned(tasks, findings)),
         counts=counts,
-        faults=Counter(sorted(kind for ran in runs for kind in ran.faults)),
+        faults=_faults(ran for ran in runs if tasks[ran.task].live),
+        simulated_faults=_faults(ran for ran in runs if not tasks[ran.task].live),
         impact=_impact(runs),
         checked=Counter(sorted(name for ran in runs for name in ran.checked)),
         invariants=tuple(sorted({name for ran in runs for name in ran.invariants})),
@@ -340,6 +349,10 @@ def _counts(ran: Iterable[Ran]) -> dict[str, int]:
     for one in ran:
         counts[one.verdict] += 1
     return counts
+
+
+def _faults(runs: Iterable[Ran]) -> dict[str, int]:
+    return Counter(sorted(kind for ran in runs for kind in ran.faults))
 
 
 def _impact(runs: Iterable[Ran]) -> Impact:
@@ -511,7 +524,9 @@ def coverage_of(
 
 def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:
     yield from ((name, text) for name, text in task.sampled.items() if name != FAULTS)
-    for kind in task.sampled[FAULTS].split(",") if FAULTS in task.sampled else ():
+    named = task.sampled[FAULTS].split(",") if FAULTS in task.sampled else []
+    usual = (it for it in choices.kinds if without_variant(it) in named and is_usual(it))
+    for kind in (*named, *usual):
         if kind == NO_FAULTS or not frozenset(ran.effective).isdisjoint(choices.kinds[kind]):
             yield FAULTS, kind
 

@@ -49,10 +49,19 @@ def sentence(summary: Summary) -> str:
 def tested(summary: Summary) -> dict[str, str]:
     """Say which runs were made, which faults they had, and what was checked in them."""
     worlds = " and ".join(f"{count:,} {world}" for world, count in summary.made.items())
+    faults = {"live": summary.faults, "simulated": summary.simulated_faults}
+    by_world = {
+        world: f"{counts(verdicts)}; faults: {_in_runs(faults[world]) or 'none'}"
+        for world, verdicts in summary.by_world.items()
+    }
+    exercised = summary.impact.exercised
     rows = {
         "runs": f"{worlds} in {summary.seconds:,.0f} s: {counts(summary.counts)}",
-        "faults": _in_runs(summary.faults) or "none",
+        "live": by_world.get("live", ""),
         "effects": str(summary.impact) if summary.impact.faults else "",
+        "exercised": ", ".join(f"{name}: {count:,}" for name, count in exercised.items() if count),
+        "never seen": ", ".join(name for name, count in exercised.items() if not count),
+        "simulated": by_world.get("simulated", ""),
         "checked": _in_runs(summary.checked) or "nothing",
         "invariants": _invariants(summary),
     }
