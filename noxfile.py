@@ -96,6 +96,13 @@ def nightly(session: nox.Session) -> None:
     _campaign(session)
 
 
+@nox.session
+def coverage(session: nox.Session) -> None:
+    """Report which of its lines ten minutes of nightly execute live; or name a campaign file."""
+    _pip_install(session, "test")
+    session.run(PYTHON, "-m", "benchmarks.live_coverage", *session.posargs)
+
+
 def _campaign(session: nox.Session) -> None:
     """Run the campaign file that has the session's name; arguments go to ``hearsay campaign``."""
     command = (HEARSAY, "campaign", f"campaigns/{session.name}.toml", *session.posargs)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Final, TypeAlias, get_args
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
@@ -181,6 +182,7 @@ def with_variants(name: str) -> list[str]:
     return [name, *variants_of(name)]
 
 
+@cache
 def is_usual(name: str) -> bool:
     """Return whether ``name`` is a variant that its kind alone stands for, among others."""
     if name not in variants_of(kind := without_variant(name)):

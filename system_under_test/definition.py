@@ -51,7 +51,6 @@ def require_complete(system: System) -> None:
     except ValueError as error:
         raise BadOption("--system", str(error)) from error
     nodes_by_role(system)
-    variants_of(system)
 
 
 def _check_names(system: System) -> None:
@@ -174,7 +173,7 @@ def options_of(system: System) -> dict[str, Any]:
         BadInput: A type annotation in the system's class cannot be resolved.
     """
     try:
-        return {one.attribute: one.kind for one in options.options_of(system, Reconfigurable)}
+        return {one.attribute: one.kind for one in options.declared_by(system, Reconfigurable)}
     except BadSetting as error:
         raise BadOption("--system", error.problem) from error
 
@@ -185,8 +184,8 @@ def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -
     Raises:
         BadInput: It has no such option, or the option cannot have that value.
     """
+    known = options_of(system)
     for name, text in settings.items():
-        known = options_of(system)
         if name.replace("-", "_") not in known:
             there = options.list_options(name, "it", known)
             raise BadInput(

@@ -137,12 +137,16 @@ def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
     Raises:
         BadSetting: A type annotation cannot be resolved.
     """
-    kind: Any = type(owner)
     return tuple(
         replace(one, default=_as_setting(getattr(owner, one.attribute)))
-        for one in _declared(kind, base)
-        if hasattr(owner, one.attribute)
+        for one in declared_by(owner, base)
     )
+
+
+def declared_by(owner: object, base: type = object) -> list[Option]:
+    """Return the options of ``owner`` without their defaults, which is much faster."""
+    kind: Any = type(owner)
+    return [one for one in _declared(kind, base) if hasattr(owner, one.attribute)]
 
 
 def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object) -> T:
@@ -154,7 +158,7 @@ def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object
     if not settings:
         return owner
     changed = copy.copy(owner)
-    for one in options_of(owner, base):
+    for one in declared_by(owner, base):
         for name in sorted(settings.keys() & {one.name, one.attribute}):
             # The owner may be a frozen dataclass.
             object.__setattr__(changed, one.attribute, one.parse(settings[name]))

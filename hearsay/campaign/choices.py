@@ -258,7 +258,9 @@ class _Survey:
         if self._pool and not usual:
             raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
         by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}
-        by_value |= {it: tolerated(self._variant(*it), largest)[0] for it in _settings_in(values)}
+        for value in _settings_in(values):
+            if _fault_traits(variant := self._variant(*value)) != _fault_traits(self._system):
+                by_value[value] = tolerated(variant, largest)[0]
         conflicts += [
             (value, (FAULTS, kind))
             for value, kinds in by_value.items()
@@ -281,6 +283,13 @@ class _Survey:
 def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
     names = (name for name in values if name.startswith(SETTING))
     return [(name, text) for name in names for text in values[name] if text != DEFAULT]
+
+
+def _fault_traits(system: System) -> tuple[object, ...]:
+    """Return all by which an option can change the faults that ``system`` supports or tolerates."""
+    kinds = catalogue_of(system).kinds
+    allowed = tuple(map(system.campaign.allows, kinds))
+    return allowed, system.files, system.messages, system.network, system.roles
 
 
 def _tolerated(

@@ -262,7 +262,7 @@ class _Order:
 
         def cost(text: str) -> float:
             tried = self._alone[name, text] / 4 + sum(
-                self._together[(name, text), other] * (1 if other[0] == FAULTS else 0.1)
+                self._together.get(((name, text), other), 0) * (1 if other[0] == FAULTS else 0.1)
                 for other in chosen
             )
             # A pool's few runs shall differ as much as they can, so no setting goes first.

@@ -474,7 +474,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
     """The values that the random runs of one system have tried, by option.
 
     Attributes:
-        fixed: The options that the user has set, in words.
+        fixed: The options that the user has set for all of them, in words.
         reached: The values of runs that were judged valid or invalid; of faults, only those that
             took effect, and that caused a failover if they hit the leader.
         not_reached: The other values that could have been chosen.
@@ -492,34 +492,53 @@ class Coverage(Struct, frozen=True, kw_only=True):
 def coverage_of(
     all_choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
 ) -> Iterator[Coverage]:
-    """Yield the coverage of each of a campaign's ``Choices``."""
-    starts = Starts(tasks, findings)
+    """Yield the coverage of each system among a campaign's ``Choices``."""
+    by_system: dict[str | None, dict[int, Choices]] = {}
     for number, choices in enumerate(all_choices):
-        runs = [it for it in findings.ran.values() if tasks[it.task].choices == number]
-        impact = _impact(runs)
-        seen = {it for ran in runs if ran.is_judged for it in _tried(choices, tasks[ran.task], ran)}
-        seen -= {
-            (FAULTS, kind)
-            for kind, names in choices.kinds.items()
-            if impact.deposing.intersection(names) and impact.failed_over.isdisjoint(names)
-        }
-        dropped = {value: ran.cause for value, ran in starts.dropped(number) if value}
-        reached, not_reached = (
-            {
-                name.replace("_", "-"): some
-                for name, every in choices.values.items()
-                if (values := [it for it in every if (name, it) not in dropped])
-                if (some := tuple(it for it in values if ((name, it) in seen) == is_seen))
-            }
-            for is_seen in (True, False)
-        )
-        yield Coverage(
-            fixed=" ".join(f"{name}={_spelled(it)}" for name, it in choices.fixed.items()),
-            reached=reached,
-            not_reached=not_reached,
-            left_out=choices.left_out,
-            dropped={"=".join(value): why for value, why in dropped.items()},
-        )
+        by_system.setdefault(choices.fixed.get("system"), {})[number] = choices
+    return (_coverage(numbered, tasks, findings) for numbered in by_system.values())
+
+
+def _coverage(
+    numbered: Mapping[int, Choices], tasks: Sequence[Task], findings: Findings
+) -> Coverage:
+    starts, every = Starts(tasks, findings), list(numbered.values())
+    runs = [(tasks[ran.task], ran) for ran in findings.ran.values()]
+    own = [(numbered[task.choices], task, ran) for task, ran in runs if task.choices in numbered]
+    impact = _impact(ran for _, _, ran in own)
+    seen = {it for choices, task, ran in own if ran.is_judged for it in _tried(choices, task, ran)}
+    seen -= {
+        (FAULTS, kind)
+        for choices in every
+        for kind, names in choices.kinds.items()
+        if impact.deposing.intersection(names) and impact.failed_over.isdisjoint(names)
+    }
+    dropped = {value: ran.cause for it in numbered for value, ran in starts.dropped(it) if value}
+    values = dict.fromkeys(
+        (name, text) for it in every for name, texts in it.values.items() for text in texts
+    )
+    reached: dict[str, tuple[str, ...]] = {}
+    not_reached: dict[str, tuple[str, ...]] = {}
+    for name, text in (value for value in values if value not in dropped):
+        listed, typed = reached if (name, text) in seen else not_reached, name.replace("_", "-")
+        listed[typed] = (*listed.get(typed, ()), text)
+    first = every[0]
+    return Coverage(
+        fixed=" ".join(
+            f"{name}={_spelled(value)}"
+            for name, value in first.fixed.items()
+            if all(it.fixed.get(name) == value for it in every)
+        ),
+        reached=reached,
+        not_reached=not_reached,
+        left_out={
+            why: never
+            for choices in every
+            for why, names in choices.left_out.items()
+            if (never := tuple(it for it in names if (FAULTS, it) not in values))
+        },
+        dropped={"=".join(value): why for value, why in dropped.items()},
+    )
 
 
 def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:

@@ -39,6 +39,7 @@ from hearsay.campaign.records import (
     Ran,
     Record,
 )
+from hearsay.campaign.sampling import SETTING
 from hearsay.campaign.spec import Spec, first_seed, read_spec, spec_for
 from hearsay.campaign.summary import Coverage, Ending, FailureGroup, Summary, summarize
 from hearsay.campaign.work import LocalWorkers
@@ -346,7 +347,10 @@ def _coverage_lines(coverage: Coverage) -> Iterator[str]:
     for title, values in (("covered", coverage.reached), ("not reached", coverage.not_reached)):
         if values:
             yield f"{title}:"
-            yield from (f"    {name}: {', '.join(some)}" for name, some in values.items())
+            lines = [f"{name}: {', '.join(some)}" for name, some in values.items()]
+            settings = [line.removeprefix(SETTING) for line in lines if line.startswith(SETTING)]
+            yield from (f"    {line}" for line in lines if not line.startswith(SETTING))
+            yield from [f"    {SETTING}{'; '.join(settings)}"] if settings else ()
     if coverage.left_out:
         yield "never tried:"
         yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())

@@ -5,15 +5,19 @@ from __future__ import annotations
 import json
 import runpy
 import subprocess
+from functools import cache
 from pathlib import Path
 from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.campaign.spec import combinations, read_spec
+from hearsay.campaign.spec import Spec, choices_of, read_spec, tasks_of
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.op import ProcessId
+from hearsay.lab.cluster.system import system
+from hearsay.nemesis.kinds import with_variants
+from hearsay.nemesis.supported import catalogue_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.commands import hearsay
@@ -48,14 +52,34 @@ def test_a_session_adds_its_arguments_to_a_live_and_simulated_campaign(
             function(session)
     _, verb, file, *arguments = popen.call_args.args[0]
     assert (verb, arguments) == ("campaign", session.posargs)
-    spec, _ = read_spec(ROOT / file)
+    assert file == f"campaigns/{name}.toml"
+    spec = spec_of(name)
     assert (spec.name, {it.world for it in spec.matrix}) == (name, {"live", "simulated"})
 
 
-def test_every_workload_runs_live() -> None:
-    spec, _ = read_spec(ROOT / "campaigns" / "nightly.toml")
-    live = (matrix for matrix in spec.matrix if matrix.world == "live")
-    assert {one["workload"] for matrix in live for one in combinations(matrix)} == set(WORKLOADS)
+@cache
+def spec_of(name: str) -> Spec:
+    return read_spec(ROOT / "campaigns" / f"{name}.toml")[0]
+
+
+@pytest.mark.parametrize("names", [("partitions", "crashes", "clocks", "disks"), ("nightly",)])
+def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> None:
+    pools = (matrix.fault_pool for name in names for matrix in spec_of(name).matrix)
+    pooled = {it for pool in pools for kind in pool for it in with_variants(kind)}
+    assert pooled >= catalogue_of(system).supported().keys()
+
+
+@pytest.mark.deep
+def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs() -> None:
+    spec = spec_of("nightly")
+    tasks = [task for task in tasks_of(spec, 1, choices_of(spec)) if not task.is_probe]
+    live = [task for task in tasks if task.live][:300]
+    assert {task.given["workload"] for task in live} == set(WORKLOADS)
+    tried = {kind for task in live for kind in task.given["faults"]}
+    assert tried >= {*catalogue_of(system).distinct()} - {"damage:truncate", "damage:restore"}
+    simulated = [task for task in tasks[: live[-1].number] if not task.live]
+    live_s, simulated_s = (sum(it.expected_seconds for it in some) for some in (live, simulated))
+    assert live_s > 4 * simulated_s
 
 
 @pytest.mark.deep

@@ -22,6 +22,7 @@ from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.lab.cluster.tuning import LIVE_VALUES
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
 from tests.checker.verdicts import valid
@@ -314,3 +315,51 @@ def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     done = hearsay("run", *system, *more, "--store", tmp_path)
     assert done.returncode == 0, done
     assert f"hearsay campaign {shlex.join(system)} --budget 5m" in done.stdout
+
+
+POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..30"\nfault_pool = {}\n'
+
+
+def pooled(tmp_path: Path, pool: str, **typed: Any) -> list[Task]:
+    (file := tmp_path / "pool.toml").write_text(POOL.format(pool))
+    spec, _ = read_spec(file, typed)
+    return [task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe]
+
+
+def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
+    tmp_path: Path,
+) -> None:
+    tasks = pooled(tmp_path, '["pause", "disk", "crash:torn"]', system=system_in(tmp_path))
+    mixes = [task.given["faults"] for task in tasks]
+    assert {mix for mix in mixes if len(mix) > 1} == {("pause", "disk")}  # It tolerates no damage.
+    alone = {kind for kind, *others in mixes if not others}
+    assert alone >= {"disk:full", "disk:slow", "disk:read-only", "disk:fail-sync"}
+
+
+def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Path) -> None:
+    first = pooled(tmp_path, '["partition", "kill"]')[:8]
+    for name, texts in LIVE_VALUES.items():
+        assert {getattr(task.system(), name) for task in first} >= set(texts)
+    assert all(f"--set {it}=" in first[0].command() for it in first[0].given["settings"])
+
+
+def test_faults_on_the_command_line_replace_a_pool(tmp_path: Path) -> None:
+    assert kinds(pooled(tmp_path, '["partition"]', faults="pause")) == {"pause"}
+
+
+@pytest.mark.parametrize(
+    ("pool", "problem"),
+    [('["partitoin"]', "did you mean partition"), ('["kill"]\nfaults = "kill"', "neither faults")],
+)
+def test_a_wrong_pool_is_named_with_its_line(tmp_path: Path, pool: str, problem: str) -> None:
+    with pytest.raises(BadInput, match=rf"pool.toml:5: .*fault_pool: .*{problem}"):
+        pooled(tmp_path, pool)
+
+
+@pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
+def test_leases_never_meet_clocks_of_the_wrong_rate(tmp_path: Path, typed: dict[str, str]) -> None:
+    tasks = pooled(tmp_path, '["kill", "clock"]', **typed)
+    leased = [task for task in tasks if task.given.get("reads") == "lease"]
+    assert kinds(leased).isdisjoint({"clock", "clock:rate"})
+    assert bool(leased) != ("faults" in typed)
+    assert (leased == tasks) == ("reads" in typed)

@@ -54,6 +54,21 @@ def test_a_matrix_takes_maelstroms_spellings(tmp_path: Path) -> None:
     ]
 
 
+def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path) -> None:
+    typed = {"set": ["log_keep=1"], "rate": 50}
+    made = tasks_of(read_spec(written(tmp_path, GOOD), typed)[0], 1000)
+    seen = {(task.live, "settings" in task.given, task.given["rate_hz"]) for task in made}
+    assert seen == {(True, True, 50), (False, False, 50)}
+    with pytest.raises(BadInput, match="--set: simulated runs do not have this option"):
+        read_spec(written(tmp_path, GOOD.rpartition("[[matrix]]")[0]), typed)
+
+
+def test_matrices_share_the_time_by_their_weights(tmp_path: Path) -> None:
+    matrix = '[[matrix]]\nworld = "simulated"\nseeds = "0..99"\nnodes = {}\nshare = {}\n'
+    first = tasks(tmp_path, matrix.format(3, 1) + matrix.format(5, 0.25))[:50]
+    assert Counter(task.given["nodes"] for task in first) == {3: 40, 5: 10}
+
+
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     assert [task.number for task in made] == list(range(82))

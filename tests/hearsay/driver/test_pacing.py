@@ -18,11 +18,11 @@ from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.pacing import PATIENCE_MAX
 from hearsay.driver.planning import as_used, fault_times
-from hearsay.histories.call import Call, Failed, Outcome, Read
+from hearsay.histories.call import Call, Failed, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
-from hearsay.workloads.generators.base import Repeat, once
+from hearsay.workloads.generators.base import Calls, Repeat, once
 from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
 
 NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
@@ -104,6 +104,22 @@ def test_a_fault_holds_until_the_system_serves_again(
     assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
     if tells_leader:  # Then no fault begins that the end of the run would cut short.
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
+
+
+@pytest.mark.parametrize(("reaction_max", "waits"), [(0, False), (9 * SECOND, True)])
+def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_fault(
+    reaction_max: int, *, waits: bool
+) -> None:
+    def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
+        is_refused = isinstance(call, Write) and 2 * SECOND < now < 8 * SECOND
+        return [(CALL_NS, Failed("read-only"))] if is_refused else run.answer(process, call, now)
+
+    options = replace(some_options(time_limit=30 * SECOND), reaction_max=reaction_max)
+    calls = Repeat(Calls((Read("k"), Write("k", 1))))
+    run = Cluster(Driver(options, calls, final_reads, dense()), client)
+    run.at(0, lambda: run.lead("n0"))
+    run.run()
+    assert (run.times(Inject)[1] > 8 * SECOND) == waits
 
 
 @pytest.mark.parametrize(("election_s", "length_s"), [(20, 20), (45, 45), (99, 60)])

@@ -1,0 +1,43 @@
+"""Live runs reach the parts of the built-in cluster that the simulator lacks."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import hearsay
+from hearsay import JudgedRun, Ok, Read, Write
+
+pytestmark = [pytest.mark.live, pytest.mark.deep]
+
+KILL = '[[fault]]\nat = 1\nlasts = 5\nkind = "kill"\ntarget = "follower"\n'
+
+
+def run(tmp_path: Path, **options: Any) -> JudgedRun:
+    (schedule := tmp_path / "kill.toml").write_text(KILL)
+    done = hearsay.run(schedule=str(schedule), time=9, seed=1, store=tmp_path, **options)
+    assert done, done
+    return done
+
+
+def test_a_plain_run_deletes_keys_and_ships_snapshots(tmp_path: Path) -> None:
+    done = run(tmp_path)
+    assert done.impact is not None
+    assert done.impact.exercised["snapshots installed"]
+    assert done.impact.exercised["recoveries from disk"] == 1
+    assert not done.impact.exercised["acknowledgements to gateways"]
+    writes = [op.call for op in done.history.ops if isinstance(op.outcome, Ok)]
+    assert any(isinstance(call, Write) and call.value is None for call in writes)
+
+
+@pytest.mark.parametrize("workload", ["log", "register"])
+def test_calls_go_through_gateways_that_fail_with_their_nodes(
+    workload: str, tmp_path: Path
+) -> None:
+    done = run(tmp_path, workload=workload, set={"gateway": "yes"})
+    assert done.impact is not None
+    assert bool(done.impact.exercised["acknowledgements to gateways"]) == (workload == "log")
+    reads = [op.outcome for op in done.history.ops if isinstance(op.call, Read)]
+    assert any(not isinstance(it, Ok) and "gateway" in it.reason for it in reads)
