@@ -367,8 +367,11 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
-    if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := bugs_of(BUILT_IN)):
-        yield ("canary",), not_a_bug(spec.canary, bugs)
+    if spec.canary not in ("", NO_CANARY):
+        if spec.canary not in (bugs := bugs_of(BUILT_IN)):
+            yield ("canary",), not_a_bug(spec.canary, bugs)
+        elif bugs[spec.canary].only_live:
+            yield ("canary",), f"only live runs can have {spec.canary}, but a canary is simulated"
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
         yield ("known",), f"there is no file {spec.known}; an empty one will do"
     if not 0 <= spec.no_effect_percent < 100:

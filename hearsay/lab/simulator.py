@@ -23,7 +23,7 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     store_regression,
 )
-from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.lab.simulated.run import Plan, can_simulate, mutant_of, simulate
 from hearsay.lab.simulated.store import run_and_judge_simulated
 from hearsay.library.judged_run import JudgedRun
 from hearsay.runs.store import RunDirectory, RunStore
@@ -37,7 +37,7 @@ class RaftSimulator(Simulator):
     """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
 
     def check(self, task: Task) -> None:
-        _plan(task)
+        mutant_of(_plan(task).options)
 
     def run(
         self,
@@ -62,6 +62,8 @@ class RaftSimulator(Simulator):
         spent = spent_after(place.budget.shrink_seconds)
         is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
         for plan in _similar_plans(place, item):
+            if not can_simulate(plan.options.bug):
+                return f"simulated runs cannot have the bug {plan.options.bug}"
             if item.signature in signatures(simulate(plan).verdicts(judging())):
                 found = shrink_to_regression(
                     plan, judging, lambda: spent() or is_late(), item.signature

@@ -30,6 +30,7 @@ from hearsay.lab.shrinking.regression import (
 from hearsay.runs.limits import not_a_bug
 from hearsay.runs.workers import spread
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
 from tests.directed.judging import judge_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,
@@ -72,8 +73,10 @@ class ZooOptions:
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong or would have no effect."""
         for bug in self.bugs:
-            if bug not in CATALOGUE and bug != CORRECT:
-                raise BadInput(not_a_bug(bug, CATALOGUE))
+            if bug not in BUG_NAMES and bug != CORRECT:
+                raise BadInput(not_a_bug(bug, BUG_NAMES))
+            if bug in RUNTIME_CATALOGUE and not self.live:
+                raise BadInput(f"only live runs can have {bug}; add --live")
         if explorer_of(self.explore) is not as_drawn and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
@@ -86,7 +89,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     """
     chosen.check()
     console = Terminal()
-    bugs = chosen.bugs or (*CATALOGUE, CORRECT)
+    bugs = chosen.bugs or (*(BUG_NAMES if chosen.live else CATALOGUE), CORRECT)
     if chosen.live:
         live, code = hunt_live(bugs, chosen.hunts, store, console)
         if chosen.json is not None:

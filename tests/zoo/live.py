@@ -15,8 +15,9 @@ from hearsay.library.run import make_run
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 from tests.zoo.bug_hunt import CORRECT
-from tests.zoo.live_bug_hunt import options_of_live_run, why_not_live
+from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
 
 RUN_SECONDS = 10.0
 
@@ -63,7 +64,10 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
     if why_not is not None:
         return LiveRow(bug=bug, why_not=why_not)
     for number in range(1, runs_max + 1):
-        options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
+        if bug in RUNTIME_CATALOGUE:
+            options = options_for_runtime_bug(bug, number - 1, RUN_SECONDS)
+        else:
+            options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
         if found := anomalies(make_run(RunStore(store), options).verdicts):
             return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)

@@ -17,6 +17,7 @@ from hearsay.lab.exploration.guided_swarm import (
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
     Need.PEACE: "needs checks of time limits, and the timing of live runs is too noisy for that",
@@ -68,3 +69,17 @@ def options_of_live_run(mutant: Mutant | None, seed: int, time_s: float) -> RunO
         },
     )
     return structs.replace(options, rate_hz=QUIET_HZ) if Need.QUIET in mutant.needs else options
+
+
+def options_for_runtime_bug(bug: str, seed: int, time_s: float) -> RunOptions:
+    """Return the options of the live run that a bug of the runtime declares."""
+    mutant = RUNTIME_CATALOGUE[bug]
+    return RunOptions(
+        seed=seed,
+        time_s=time_s,
+        bug=bug,
+        nodes=mutant.nodes,
+        workload=mutant.workload,
+        faults=mutant.faults,
+        settings=dict(mutant.settings),
+    )

@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
 
 ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -90,23 +91,33 @@ The zoo has {all} *mutants*: nodes of [the built-in cluster](cluster.md), each w
 bug. They show that Hearsay would notice such bugs. Many were seen in real systems, in papers, or in
 an earlier implementation of the protocol; their docstrings in
 `system_under_test/gossip_raft/mutants/` say where. The correct node contains no code for them: a
-mutant overrides one of [the protocol](protocol.md)'s rules, or wraps the node's storage.
+mutant overrides one of [the protocol](protocol.md)'s rules, wraps the node's storage, or replaces a
+part of [the runtime](#bugs-of-the-runtime) by a subclass.
 
 ```sh
 hearsay run --bug list                   # all bugs
 nox -s zoo -- stale-read --hunts 1       # how many random runs it takes to catch this one
 ```
 
-| method | bugs caught |
+| method | bugs caught, of the {simulated} that can be simulated |
 |---|---|
 | a hand-written [schedule](changing.md#a-directed-schedule) for each bug, in \
-`tests/zoo/transcripts/` | {all} |
+`tests/zoo/transcripts/` | {simulated} |
 | random [simulated runs](exploration.md), for up to a minute a bug | {random} |
 | those, and [the exhaustive search](exploration.md#every-schedule-of-a-small-cluster) | {found} |
 
 Each bug lists what it *needs*, such as delayed messages or frequent snapshots, and `nox -s zoo`
 adapts three out of four runs to these needs. A failing run counts only if the same run passes with
 correct nodes. `--live` makes live runs instead, for the bugs that they can show.
+
+## Bugs of the runtime
+
+These bugs are in the codec, the log file, the snapshot files, the client and the gateway. Simulated
+runs do not execute that code, so they refuse them. `nox -s zoo -- --live` hunts them too.
+
+| bug | what goes wrong | options of a run that shows it |
+|---|---|---|
+{runtime}
 
 ## Missed by random runs
 
@@ -122,6 +133,15 @@ def zoo_page() -> str:
     rows = (
         f"| `{name}` | {why} | {EXPLORED.get(name, 'not found')} |" for name, why in MISSED.items()
     )
+    runtime = (
+        f"| `{name}` | {mutant.summary} | `{mutant.arguments}` |"
+        for name, mutant in RUNTIME_CATALOGUE.items()
+    )
     return _PAGE.format(
-        all=len(CATALOGUE), random=random, found=random + len(EXPLORED), missed="\n".join(rows)
+        all=len(BUG_NAMES),
+        simulated=len(CATALOGUE),
+        random=random,
+        found=random + len(EXPLORED),
+        runtime="\n".join(runtime),
+        missed="\n".join(rows),
     )

@@ -49,3 +49,8 @@ def test_an_explorer_that_would_change_nothing_is_refused(
 ) -> None:
     done = zoo("stale-read", *typed, "--store", tmp_path)
     assert (done.returncode, problem in done.stderr) == (2, True), done
+
+
+def test_a_bug_of_the_runtime_is_hunted_only_live() -> None:
+    done = zoo("wal-forgets-offset")
+    assert (done.returncode, "add --live" in done.stderr) == (2, True), done

@@ -5,11 +5,17 @@ These tests check only how the hunts are set up; the live campaigns run them.
 
 from __future__ import annotations
 
+from pathlib import Path
+
+import pytest
+
 from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
 from hearsay.runs.resolve import check_options
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.zoo.live_bug_hunt import options_of_live_run, why_not_live
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
+from tests.commands import hearsay_here
+from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
 
 
 def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:
@@ -29,3 +35,16 @@ def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> Non
     assert (options.faults, options.workload) == ((), "append")
     options = options_of_live_run(CATALOGUE["vote-in-two-steps"], 1, 10.0)
     assert (options.at_once, options.rate_hz) == (OVERLAPPING, QUIET_HZ)
+
+
+@pytest.mark.parametrize("bug", RUNTIME_CATALOGUE)
+def test_a_bug_of_the_runtime_declares_a_possible_live_run(bug: str) -> None:
+    options = options_for_runtime_bug(bug, 1, 10.0)
+    check_options(options)
+    assert plan_faults(options).steps
+
+
+def test_a_bug_of_the_runtime_cannot_be_simulated(tmp_path: Path) -> None:
+    done = hearsay_here("simulate", "--bug", "wal-forgets-offset", "--store", tmp_path)
+    assert done.returncode == 2, done
+    assert "cannot be simulated; use 'hearsay run --bug wal-forgets-offset'" in done.stderr

@@ -22,7 +22,7 @@ from hearsay.lab.shrinking.regression import (
     store_regression,
 )
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, steps_of
-from hearsay.lab.simulated.run import Plan, read_plan, simulate
+from hearsay.lab.simulated.run import Plan, can_simulate, read_plan, simulate
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import stored_verdicts, wanted_anomalies
@@ -41,6 +41,8 @@ def shrink_simulated(
     """
     record, seconds = first.read_record(), chosen.seconds or SECONDS
     spent = spent_after(seconds)
+    if not can_simulate(record.options.bug):
+        return None
     if not record.is_simulated:
         # Live trials may need the other half of the time.
         found = _failing(first, record, chosen, spent_after(seconds / 2), console)

@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.runs.system_table import Bug
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, RuntimeMutant
 
 
 def _bug(name: str, mutant: Mutant) -> Bug:
@@ -17,4 +18,12 @@ def _bug(name: str, mutant: Mutant) -> Bug:
     return Bug(summary=mutant.summary, needs=f"{needs or 'luck'}{nodes}; {hunt}")
 
 
-BUGS: Final[Mapping[str, Bug]] = {name: _bug(name, mutant) for name, mutant in CATALOGUE.items()}
+def _runtime_bug(name: str, mutant: RuntimeMutant) -> Bug:
+    needs = f"a live run such as 'hearsay run --bug {name} {mutant.arguments}'"
+    return Bug(summary=mutant.summary, needs=needs, only_live=True)
+
+
+BUGS: Final[Mapping[str, Bug]] = {
+    **{name: _bug(name, mutant) for name, mutant in CATALOGUE.items()},
+    **{name: _runtime_bug(name, mutant) for name, mutant in RUNTIME_CATALOGUE.items()},
+}

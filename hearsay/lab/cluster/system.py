@@ -59,6 +59,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     payload_at,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
+from hearsay.system_under_test.gossip_raft.runtime.mutants import with_bug
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
     Administrator,
     Connections,
@@ -193,6 +194,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             *("--timeout", str(self._options.operation_timeout_ms / 1000)),
             *("--ack-port", str(node.port(ACK_PORT))),
             *("--ack-address", node.address_of(node.name, ACK_PORT)),
+            *(("--bug", self.bug) if self.bug else ()),
         ]
 
     def setup(self, nodes: Sequence[Node]) -> None:
@@ -214,7 +216,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         if not self._shares or self._connections is None or self._connections.was_left:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
-            self._connections = Connections(addresses, self._cluster)
+            self._connections = with_bug(Connections, self.bug)(addresses, self._cluster)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
             self._connections,

@@ -11,10 +11,10 @@ import sys
 from pathlib import Path
 
 from hearsay.base.names import NodeId
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
+from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
 from hearsay.system_under_test.gossip_raft.runtime.records import log_to, print_role_changes
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
@@ -40,14 +40,15 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     configuration = load_configuration(arguments.configuration)
     node = NodeId(arguments.node)
     configuration.node_config(node)  # Raise configuration errors before creating any file.
-    mutant = None if arguments.bug is None else CATALOGUE[arguments.bug]
     directory = DataDirectory(arguments.data)
     log_to(directory.server_log)
     seed = int.from_bytes(os.urandom(8)) if arguments.seed is None else arguments.seed
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
-    server = NodeServer(configuration, node, directory, rng, mutant, rebuild_as=arguments.rebuild)
+    server = NodeServer(
+        configuration, node, directory, rng, arguments.bug, rebuild_as=arguments.rebuild
+    )
 
     def stop() -> None:
         log.info("received a signal to stop")
@@ -80,7 +81,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--configuration", type=Path, required=True, metavar="FILE")
     parser.add_argument("--node", required=True, metavar="NAME")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR")
-    parser.add_argument("--bug", choices=CATALOGUE, help="run a node with this bug of the zoo")
+    parser.add_argument("--bug", choices=BUG_NAMES, help="run a node with this bug of the zoo")
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
     parser.add_argument(
         "--rebuild",

@@ -194,8 +194,11 @@ class GatewayProcess:
         log: Path,
         on_death: Callable[[Death], None],
         timeout_s: float = 5.0,
+        bug: str | None = None,
     ) -> None:
-        arguments = ("--configuration", str(configuration.resolve()), "--timeout", str(timeout_s))
+        arguments = ["--configuration", str(configuration.resolve()), "--timeout", str(timeout_s)]
+        if bug is not None:
+            arguments += ["--bug", bug]
         self._process = ChildProcess("gateway", GATEWAY_MODULE, arguments, log, on_death)
 
     async def start(self) -> str:

@@ -188,6 +188,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
         ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not a known bug"),
+        ('canary = "wal-forgets-offset"\n' + MATRIX, "1: canary: only live runs can have"),
         ('name = "../up"\n' + MATRIX, "1: name: '../up' may contain only letters"),
     ],
 )

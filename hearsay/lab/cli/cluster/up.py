@@ -16,7 +16,6 @@ from hearsay.base.operating_system import require_linux
 from hearsay.cli.terminal import Terminal
 from hearsay.lab.cli.cluster.status import as_command_errors, has_held_an_election, known_cluster
 from hearsay.runs.limits import not_a_bug
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     GatewayProcess,
@@ -30,6 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
+from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -52,8 +52,8 @@ def up(
         EnvironmentFailure: A port is taken, or a process does not start.
     """
     require_linux()
-    if bug is not None and bug not in CATALOGUE:
-        raise BadOption("--bug", not_a_bug(bug, CATALOGUE))
+    if bug is not None and bug not in BUG_NAMES:
+        raise BadOption("--bug", not_a_bug(bug, BUG_NAMES))
     with writing(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
@@ -169,7 +169,7 @@ async def _serve(
         for node in nodes
     ]
     cluster = ClusterProcesses(known.cluster, specs, died, console.print)
-    gateway = GatewayProcess(known.file, data / "gateway.log", died)
+    gateway = GatewayProcess(known.file, data / "gateway.log", died, bug=bug)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)
