@@ -40,10 +40,6 @@ RANDOM_RUNS_MAX: Final = 10_000
 """Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
-_ONLY_LIVE: Final = frozenset(
-    it.identifier for it in OPTIONS.values() if it.only_live and it.name != "system"
-)
-"""With another system, the simulated runs would test the wrong one."""
 
 
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -141,7 +137,7 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
         raise file.wrong(field, problem)
     has_live = any(matrix.world == "live" for matrix in spec.matrix)
     # Simulated runs lack some options.  Those are a mistake only if no run would have them.
-    shared = {name: it for name, it in typed.items() if not (has_live and name in _ONLY_LIVE)}
+    shared = {name: it for name, it in typed.items() if not (has_live and _is_live(name, it))}
     matrices = (_with_options(it, typed if it.world == "live" else shared) for it in spec.matrix)
     spec = replace(spec, matrix=tuple(matrices))
     systems = set[str]()
@@ -287,6 +283,14 @@ def _with_paths(matrix: Matrix, folder: Path) -> Matrix:
         if option.name in ("system", "workload", "schedule")
     }
     return replace(matrix, **paths)
+
+
+def _is_live(name: str, value: Any) -> bool:
+    """Return whether only live runs can have this value of an option of the command line."""
+    if name == "bug":
+        return value in (bugs := bugs_of(BUILT_IN)) and bugs[value].only_live
+    # Another system stays a mistake: simulated runs would test the wrong one.
+    return name != "system" and any(it.only_live for it in OPTIONS.values() if name in it.spellings)
 
 
 def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:

@@ -58,14 +58,14 @@ MAY_IMPORT: dict[str, set[str]] = {
         "uvicorn",
     },
     "hearsay": {"numpy", "typer", "click", "rich", "jinja2", "networkx", "starlette", "uvicorn"}
-    | {"distributed", "pyarrow"},
+    | {"distributed", "httpx", "pyarrow"},
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     DATABASES: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
     | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
-    | {"rich", "typer", "tests"},
+    | {"coverage", "rich", "typer", "tests"},
 }
 
 PURE_STANDARD_LIBRARY = {

@@ -1,6 +1,7 @@
 """The built-in cluster: Raft in which followers pull entries; the default system.
 
 It is described to Hearsay as any other system is.  --bug and --reads set two of its options.
+More options configure its nodes; 'hearsay docs cluster' lists them.
 """
 
 from __future__ import annotations

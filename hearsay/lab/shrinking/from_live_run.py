@@ -17,6 +17,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.driver.planning import fitting_schedule
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
+from hearsay.lab.cluster.tuning import Tuning
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.conditions import Moment
@@ -25,13 +26,16 @@ from hearsay.nemesis.faults.clock import SkewClock
 from hearsay.nemesis.faults.disk import FileFault, FlipBit
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.shrinking.candidate import without_triggers
 from hearsay.shrinking.search import start_of
+from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.generators.combinators import script_of
+from hearsay.workloads.options import with_settings
 
 _STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}
 _SKEW_MAX_NS: Final = 3 * SECOND
@@ -55,13 +59,19 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     return Plan(
         options=options,
         schedule=_timed(fitting_schedule(run, options), events),
-        world=WorldOptions(nodes=options.nodes),
+        world=WorldOptions(nodes=options.nodes, node=_node_settings(options)),
         script=Script(
             calls=script_of(main_phase, options.concurrency),
             final_reads=True,
             settle_max_ns=SETTLE_MAX,
         ),
     )
+
+
+def _node_settings(options: RunOptions) -> dict[str, int]:
+    """Return the fields of ``NodeConfig`` that the live nodes had."""
+    tuning = with_settings(Tuning(), options.settings)
+    return in_nanoseconds(tuning.timing(options.workload)) | tuning.topology()
 
 
 def _timed(schedule: Schedule, events: Sequence[Event]) -> Schedule:

@@ -103,12 +103,7 @@ class Configuration:
                 invalid.
         """
         self.address(node)
-        overrides: dict[str, Any] = {
-            f"{name.removesuffix('_ms')}_ns" if name.endswith("_ms") else name: (
-                value * _NS_PER_MS if name.endswith("_ms") else value
-            )
-            for name, value in self.timing.items()
-        }
+        overrides: dict[str, Any] = in_nanoseconds(self.timing)
         for name, value in self.topology.items():
             words = _TOPOLOGY_WORDS.get(name)
             overrides[name] = value if words is None else words(value)
@@ -144,6 +139,16 @@ class Configuration:
         if self.members is not None:
             document["members"] = list(self.members)
         return json.dumps(document, indent=2).encode() + b"\n"
+
+
+def in_nanoseconds(timing: Mapping[str, int]) -> dict[str, int]:
+    """Convert the section "timing" to fields of ``NodeConfig``."""
+    return {
+        f"{name.removesuffix('_ms')}_ns" if name.endswith("_ms") else name: (
+            value * _NS_PER_MS if name.endswith("_ms") else value
+        )
+        for name, value in timing.items()
+    }
 
 
 def is_allowed(address: str) -> bool:

@@ -104,7 +104,7 @@ def test_the_commands_of_tasks_make_the_same_runs(tmp_path: Path) -> None:
     assert made[0].title == "simulated register nodes=3 faults=partition,kill seed=0"
     live = next(task for task in made if task.live)
     assert live.command() == live.options().command()
-    assert live.title == "live register faults=kill time=5 seed=1000"
+    assert live.title == "live register faults=kill time=5 option=deletes-percent=20 seed=1000"
 
 
 def test_all_faults_can_be_asked_for_and_several_at_once(tmp_path: Path) -> None:
