@@ -68,6 +68,7 @@ def plan(
     *,
     pace: Pace | None = None,
     is_paced: bool = False,
+    scale: float = 1.0,
     leader_first: bool = True,
     at_once: int = 1,
     at_events: bool = False,
@@ -85,6 +86,7 @@ def plan(
         until_ns: The time at which the run ends.
         pace: The timing of the faults; the default gives six faults in 30 s.
         is_paced: True if the system's progress decides instead; see ``Timed``.
+        scale: The factor by which the times of a paced plan are multiplied.
         leader_first: True if each kind begins with the form aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are drawn and merged.
@@ -111,7 +113,7 @@ def plan(
         windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
         if is_paced and windows[0][0] == pace.first_ns:  # Else the run is too short to wait in.
             follow = partial(followed_up, rng, catalogue=catalogue) if at_events else None
-            steps += _paced(rng, dealt, until_ns - pace.tail_ns, follow)
+            steps += _paced(rng, dealt, until_ns - int(scale * pace.tail_ns), follow, scale)
         elif at_events:
             steps += _pairs(rng, windows, dealt, catalogue, until_ns - pace.tail_ns)
         else:
@@ -246,11 +248,12 @@ def _paced(
     forms: Iterator[Form],
     last_ns: int,
     follow: Callable[[Sequence[Timed], Form, int], tuple[Sequence[Timed], Sequence[Timed]]] | None,
+    scale: float,
 ) -> list[Timed]:
     """Schedule ``forms`` one after another until ``last_ns``; ``follow`` adds their follow-ups."""
 
     def drawn(limits_ms: tuple[int, int]) -> int:
-        return rng.randint(*limits_ms) * MS
+        return round(scale * rng.randint(*limits_ms)) * MS
 
     steps: list[Timed] = []
     at_ns, waits = drawn(_FIRST_MS), True

@@ -22,6 +22,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
+from hearsay.driver.pacing import pace_scale
 from hearsay.driver.system_file import load_catalogue
 from hearsay.histories.call import Call
 from hearsay.histories.errors import NotAValue
@@ -113,6 +114,7 @@ def plan_faults(
             until,
             pace=pace or fixed,
             is_paced=pace is None and fixed is None,
+            scale=pace_scale(round(1e9 * (options.failover_time_s or 0))),
             leader_first=leader_first,
             at_once=at_once,
             at_events=options.at_events,

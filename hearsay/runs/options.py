@@ -198,7 +198,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     failover_time_s: Annotated[
         float | None,
         RunOption(
-            help="Let a fault on the leader wait this long for a failover, even beyond --time.  "
+            help="Let a fault on the leader wait this long for a failover, even beyond --time. "
+            "Less than the default also shortens all faults and pauses in proportion.  "
             "[default: 12s, within --time; a campaign measures it]",
             name="failover-time",
             unit=" s",

@@ -272,7 +272,7 @@ def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary],
     first = replace(ran(0, faults=("kill",)), checked=("bank",), invariants=("log matching",))
     said = render(summary(first, ran(1, faults=("kill", "pause"))))
     for tested in (
-        "kill (2 runs), pause (1 run)",
+        "1 valid; faults: kill (1 run), pause (1 run)",  # Live and simulated runs count apart.
         "bank (1 run)",
         "log matching; not exercised: a",
     ):
