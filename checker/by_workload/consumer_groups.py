@@ -26,15 +26,13 @@ If a history does not name nodes, each process stands for one.
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
-import numpy as np
-
 from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.transactions.cycles.graph import components
+from hearsay.checker.by_workload.cycles import Edge, cyclic_components, shortest_cycle
 from hearsay.checker.verdict import Anomaly, Dependency
 from hearsay.histories.call import Commit, ListCommitted, Ok, Value, answered_steps
 from hearsay.histories.ending import final_reads
@@ -211,47 +209,22 @@ def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
 
     If a group has cycles of write-write dependencies alone (G0), its other cycles are not reported.
     """
-    edges = list(flows)
-    writes = [_cycle(group) for group in _groups([flow for flow in edges if flow.kind == "ww"])]
+    every = list(flows)
+    writes = [cycle for _, cycle in _components([flow for flow in every if flow.kind == "ww"])]
     yield from map(_anomaly, writes)
-    covered = {flow.earlier.index for way in writes for flow in way}
-    for group in _groups(edges):
-        if covered.isdisjoint(flow.earlier.index for flow in group):
-            yield _anomaly(_cycle(group))
+    covered = {flow.earlier.index for cycle in writes for flow in cycle}
+    for members, cycle in _components(every):
+        if covered.isdisjoint(members):
+            yield _anomaly(cycle)
 
 
-def _groups(flows: Sequence[Flow]) -> Iterable[Sequence[Flow]]:
-    """Return the dependency edges that lie on cycles, grouped by strongly connected component."""
-    numbers: dict[int, int] = {}
+def _components(flows: Iterable[Flow]) -> Iterator[tuple[set[int], list[Flow]]]:
+    """Yield each group of mutually dependent operations, by their indices, with a short cycle."""
+    by_edge: dict[Edge, Flow] = {}
     for flow in flows:
-        for op in (flow.earlier, flow.later):
-            numbers.setdefault(op.index, len(numbers))
-    source = np.array([numbers[flow.earlier.index] for flow in flows], dtype=np.int32)
-    target = np.array([numbers[flow.later.index] for flow in flows], dtype=np.int32)
-    component = components(len(numbers), source, target)[1]
-    groups: dict[int, list[Flow]] = {}
-    for at in np.flatnonzero(component[source] == component[target]).tolist():
-        groups.setdefault(int(component[source[at]]), []).append(flows[at])
-    return groups.values()
-
-
-def _cycle(flows: Sequence[Flow]) -> Sequence[Flow]:
-    """Return a shortest cycle through the edge ``flows[0]`` of a strongly connected graph."""
-    leaving: dict[int, list[Flow]] = {}
-    for flow in flows:
-        leaving.setdefault(flow.earlier.index, []).append(flow)
-    start, first = flows[0].earlier.index, flows[0]
-    into = {first.later.index: first}
-    queue = deque(into)
-    while start not in into:
-        for flow in leaving[queue.popleft()]:
-            if flow.later.index not in into:
-                into[flow.later.index] = flow
-                queue.append(flow.later.index)
-    way = [into[start]]
-    while way[-1] is not first:
-        way.append(into[way[-1].earlier.index])
-    return way[::-1]
+        by_edge.setdefault((flow.earlier.index, flow.later.index), flow)
+    for component in cyclic_components(list(by_edge)):
+        yield {index for index, _ in component}, [by_edge[it] for it in shortest_cycle(component)]
 
 
 def _anomaly(way: Sequence[Flow]) -> Anomaly:

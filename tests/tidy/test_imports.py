@@ -34,7 +34,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     BASE: {"numba", "numpy", "starlette"},
     HISTORIES: {BASE, "numpy"},
     f"{HISTORIES}.table": {BASE, HISTORIES, "pandas"},
-    CHECKER: {BASE, HISTORIES, "numpy", "scipy"},
+    CHECKER: {BASE, HISTORIES, "networkx", "numpy", "scipy"},
     WORKLOADS: {BASE, HISTORIES, CHECKER},
     SYSTEM: {BASE, HISTORIES, CHECKER, WORKLOADS},
     NEMESIS: {BASE, HISTORIES, CHECKER, WORKLOADS, SYSTEM, "hpack", "hyperframe"},
