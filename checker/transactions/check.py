@@ -147,6 +147,11 @@ def columns_of(history: History, workload: str) -> TxnColumns:
     return to_txn_columns(history.ops, lists=lists, initial=history.initial.contents)
 
 
+def inferred_from(history: History, workload: str, assumed: KeyAssumptions | None) -> Inferred:
+    """Return what the reads and writes of a history reveal, without looking for anomalies."""
+    return _inferred(columns_of(history, workload), WORKLOADS[workload], assumed)
+
+
 def judge(
     columns: TxnColumns,
     workload: str,

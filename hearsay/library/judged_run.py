@@ -17,6 +17,7 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
+from hearsay.judging.asked import checkers_of
 from hearsay.library.judgement import Judgement
 from hearsay.report.text import reason_lines
 from hearsay.report.writing import Stored, store_verdict
@@ -123,6 +124,7 @@ def judge_run(
         directory=run,
         impact=analysis.impact,
         unsaved=stored.unsaved,
+        _checkers=checkers_of(analysis.record.options),
     )
 
 

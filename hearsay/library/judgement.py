@@ -7,17 +7,21 @@ from dataclasses import dataclass, field
 from html import escape
 from os import PathLike
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from hearsay.base.errors import ExitCode, ReportError
+from hearsay.base.errors import BadInput, ExitCode, ReportError
 from hearsay.base.files import replace_file, writing
 from hearsay.checker.metrics import Metric
+from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine, signatures
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.report.text import metric_lines, verdict_lines
 from hearsay.runs.verdict_file import encode_verdicts, of_verdict, sentence, word
+
+if TYPE_CHECKING:
+    import networkx as nx
 
 EMBEDDED_OPS_MAX: Final = 20_000
 """A notebook shows the report of a history of at most this many operations, and stores it."""
@@ -62,6 +66,7 @@ class Judgement:
     _title: str = "history"
     _configuration: Mapping[str, object] = field(default_factory=dict)
     _is_timed: bool = True
+    _checkers: Sequence[object] = ()
     _traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
     @property
@@ -98,6 +103,35 @@ class Judgement:
     def to_json(self) -> str:
         """Return the verdict of each checker with its evidence, as `--json` prints it."""
         return encode_verdicts(self.verdicts, self.warnings, self.metrics).decode()
+
+    def dependency_graph(self) -> nx.MultiDiGraph[int]:
+        """Return the dependencies between the transactions as a networkx graph (Adya 1999).
+
+        A node is the index of a transaction in the history, and has it as the attribute `op`.  An
+        edge from A to B has the attributes `on`, a key of the database, and `kind`:
+
+        | `kind` | meaning |
+        |---|---|
+        | "ww" | B overwrote a version that A wrote |
+        | "wr" | B read a version that A wrote |
+        | "rw" | B overwrote a version that A read |
+
+        The graph has the dependencies that reads and writes reveal, and none for the order of a
+        process or of real time.  So a history can be invalid although its graph has no cycle.
+
+        Raises:
+            BadInput: The history was not checked as one of transactions.
+        """
+        checker = next((it for it in self._checkers if isinstance(it, TransactionChecker)), None)
+        if checker is None:
+            raise BadInput(
+                "only transactions have a dependency graph; use a workload such as list-append"
+            )
+        from hearsay.checker.transactions.check import inferred_from
+        from hearsay.checker.transactions.dependency_graph import dependency_graph
+
+        inferred = inferred_from(self.history, checker.workload, checker.assumed)
+        return dependency_graph(inferred, self.history)
 
     def write_report(self, path: str | PathLike[str]) -> Path:
         """Write the report, one HTML file that needs no other, and return its path.

@@ -8,6 +8,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, combine
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.journal import JournalWriter, write_trace
+from hearsay.judging.asked import checkers_of
 from hearsay.lab.simulated.run import Simulated
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.nemesis import schedule as schedules
@@ -62,6 +63,7 @@ def run_and_judge_simulated(
             verdicts=verdicts,
             history=simulated.history(),
             events=simulated.events,
+            _checkers=checkers_of(plan.options),
         )
     record = record_of(
         plan.options,
