@@ -130,7 +130,7 @@ class Cluster:
                 self._findings.report(
                     Invariant.LOG_MATCHING,
                     f"{who(other.seen, here)} had different entries of term {term} at index"
-                    f" {prefix.index}"
+                    f" {prefix.index}{other.seen.difference_from(here)}"
                     if differs == prefix.index
                     else f"{who(other.seen, here)} both had an entry {prefix.index} of term"
                     f" {term}, but their logs before it differ, from entry {differs} on",
@@ -347,6 +347,8 @@ class Cluster:
             said = f"appended {what}, which {leader.node}, the leader, never wrote"
         elif entry.digest != original.digest:
             said = f"stored {what}, but leader {leader.node} wrote it differently"
+            if entry.seen and original.seen:
+                said += entry.seen.difference_from(original.seen)
         else:
             said = (
                 f"stored {what}, but the entries before it differ from those of leader"

@@ -11,6 +11,7 @@ from hearsay.checker.two_logs import TwoLogs
 from hearsay.checker.verdict import Anomaly, InvariantScope, Observations, Valid
 from hearsay.histories.cluster.trace import (
     Answered,
+    Appended,
     Applied,
     Booted,
     Committed,
@@ -117,15 +118,34 @@ class Sighting:
 
     def __str__(self) -> str:
         event = self.event
+        contents = "".join(f", {name} {value}" for name, value in _contents(event).items())
         digests = "".join(
             f", {name.replace('_', ' ')} {getattr(event, name):016x}"
             for name in event.__struct_fields__
             if name.endswith("digest")
         )
         return (
-            f"{self.node} at {event.at / 1e9:.6f} s: {describe_event(event)}{digests}"
+            f"{self.node} at {event.at / 1e9:.6f} s: {describe_event(event)}{contents}{digests}"
             f" (line {self.line} of its trace)"
         )
+
+    def difference_from(self, other: Sighting) -> str:
+        """Return the fields in which two appended entries differ, to end a sentence; else ""."""
+        own, others = _contents(self.event), _contents(other.event)
+        differences = [
+            f"{name} {value} on {self.node}, but {others[name]} on {other.node}"
+            for name, value in own.items()
+            if others.get(name, value) != value
+        ]
+        return f": {'; '.join(differences)}" if differences else ""
+
+
+def _contents(event: NodeEvent) -> dict[str, str]:
+    """Return the fields of the entry that ``event`` appends, as far as its node recorded them."""
+    if not isinstance(event, Appended):
+        return {}
+    fields = {"session": event.session, "commands": event.commands}
+    return {name: value for name, value in fields.items() if value}
 
 
 def is_wiped(event: Booted) -> bool:

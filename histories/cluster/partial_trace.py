@@ -67,6 +67,8 @@ class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     voters: tuple[str | int, ...] | None = None
     client: str | int | None = None
     sequence: int | None = None
+    session: str | None = None
+    commands: str | None = None
     recovering: bool | None = None
     answered: bool | None = None
     learned_from: str | None = None

@@ -91,12 +91,15 @@ class Appended(TraceEvent, frozen=True, tag="appended"):
     A node that replaces entries first records that it has ``Truncated`` them.
 
     ``digest`` is an unsigned 64-bit digest of the entry's session and commands, not of its
-    position.
+    position.  ``session`` and ``commands`` describe these two for people, or are "" if the node
+    does not record them.  No check relies on them.
     """
 
     index: int
     term: int
     digest: int
+    session: str = ""
+    commands: str = ""
 
 
 class Truncated(TraceEvent, frozen=True, tag="truncated"):
@@ -248,6 +251,11 @@ NodeEvent: TypeAlias = (
 
 # --------------------------------------------------------------------------------------
 # Describe the events of a node's trace in words.
+
+
+def describe_session(client: str, sequence: int) -> str:
+    """Return the text by which ``Appended.session`` names a request, such as "p3#1"."""
+    return f"{client}#{sequence}"
 
 
 def describe_event(event: trace.NodeEvent) -> str:

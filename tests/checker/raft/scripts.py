@@ -191,11 +191,11 @@ class Script:
         self.persist()
         self.become("leader")
 
-    def append(self, term: int, digest: int | None = None) -> None:
+    def append(self, term: int, digest: int | None = None, **contents: str) -> None:
         index = len(self.log) + 1
         digest = digest_of(index, term) if digest is None else digest
         self.log = (*self.log, (term, digest))
-        self.events.append(Appended(at=self.now(), index=index, term=term, digest=digest))
+        self.events.append(Appended(self.now(), index, term, digest, **contents))
 
     def copy(self, other: Script) -> None:
         """Append the entries that ``other`` has beyond this node's log."""

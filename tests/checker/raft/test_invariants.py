@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from hearsay.checker.base import Budget
@@ -576,6 +578,33 @@ def test_of_two_entries_at_one_place_the_one_that_the_leader_did_not_write_is_bl
     assert anomaly.explanation == "n1 stored entry 4 of term 1, but leader n0 wrote it differently"
     assert anomaly.nodes == ("n1",)
     assert anomaly.since == anomaly.at == n1.events[-1].at
+
+
+@pytest.mark.parametrize(
+    ("stored", "difference"),
+    [
+        ({"session": "none", "commands": "put 1"}, ": session none on n1, but p3#1 on n0"),
+        ({"session": "p3#1", "commands": "put 2"}, ": commands put 2 on n1, but put 1 on n0"),
+        (
+            {"session": "p3#2", "commands": "none"},
+            ": session p3#2 on n1, but p3#1 on n0; commands none on n1, but put 1 on n0",
+        ),
+        ({"session": "p3#1", "commands": "put 1"}, ""),  # Both were cut short.
+        ({}, ""),
+    ],
+)
+def test_entries_that_differ_show_the_fields_that_differ(
+    stored: dict[str, Any], difference: str
+) -> None:
+    n0, n1, n2 = healthy()
+    n1.append(1, 5, **stored)
+    n0.append(1, session="p3#1", commands="put 1")
+    verdict = judge(n0, n1, n2)
+    foreign = found(verdict, "entries come from leaders")
+    assert foreign.explanation.endswith(f"wrote it differently{difference}")
+    assert any("session p3#1, commands put 1" in line for line in foreign.details)
+    unmatched = found(verdict, "log matching").explanation
+    assert all((field in unmatched) == (field in difference) for field in ("session", "commands"))
 
 
 def test_a_follower_that_stores_an_entry_twice_is_told_so() -> None:
