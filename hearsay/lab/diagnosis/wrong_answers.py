@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import Final
+
+from msgspec.structs import replace
 
 from hearsay.checker.linearizability.explanation.phrases import DUPLICATE, Acts
 from hearsay.checker.verdict import Anomaly
@@ -17,6 +20,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     RoleChanged,
     SnapshotInstalled,
+    describe_session,
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for
@@ -32,6 +36,10 @@ from hearsay.judging.diagnosis import (
 )
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.surroundings import Surroundings
+
+UNKNOWN_OUTCOME: Final = (
+    "a client may report a write as failed only if each of its requests was refused or never sent"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +83,7 @@ class TraceDiagnoser:
     ) -> None:
         self._history = history
         self._traces = traces
+        self._writes = writes
         self._attempts = attempts
         self._around = Surroundings(history.effective_faults, traces)
         self._entries: dict[int, _Entry] = {}
@@ -121,31 +130,61 @@ class TraceDiagnoser:
         return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
 
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Diagnosis:
-        """Name the nodes that reported a failure for an operation that took effect anyway.
+        """Name the attempt by which an operation took effect although it was reported as failed.
 
         Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
-        The client may have sent that write to several nodes. Blame those that may have been leader
-        at the time, since only a leader executes writes. If none was, blame all that answered.
+        If a node refused that attempt, the node is to blame.  If none answered it, the client is.
         """
         for op in ops:
-            answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
-            if not isinstance(op.outcome, Failed) or not answers:
+            if not isinstance(op.outcome, Failed) or not self._attempts.get(op.index):
                 continue
-            states = [(each, self._state_of(each)) for each in answers]
-            led = [each for each, state in states if state is None or state.may_lead]
-            blamed = led or answers
-            refusals = " and ".join(
-                f"{each.node} had reported that it failed"
-                if each.answer == "answered"
-                else f'{each.node} had answered "{each.answer}"'
-                for each in blamed
-            )
+            suspects = self._may_have_executed(op)
+            refused = [each for each in suspects if each.returned is not None]
+            endings = " and ".join(dict.fromkeys(map(_describe_ending, suspects)))
             return Diagnosis(
-                f"{name_of(op, acts)} took effect, although {refusals}",
-                tuple(dict.fromkeys(each.node for each in blamed)),
-                blamed[-1].returned,
+                f"{name_of(op, acts)} took effect, although {endings}",
+                tuple(dict.fromkeys(each.node for each in refused)),
+                refused[-1].returned if refused else suspects[-1].departed,
+                "" if refused else UNKNOWN_OUTCOME,
             )
         return NOTHING
+
+    def _may_have_executed(self, op: Op) -> Sequence[Attempt]:
+        """Return the attempts at the write ``op`` that the traces do not rule out; at least one.
+
+        Only a leader executes writes, and only those that were sent before it appended them.  If
+        no attempt went to a leader, then a node forwarded one; most likely one it did not answer.
+        """
+        sent = self._attempts[op.index]
+        if (origin := self._origin_of(op)) is not None:
+            leader, appended_at = origin
+            sent = [each for each in sent if each.departed <= appended_at] or sent
+            sent = [each for each in sent if each.node == leader] or sent
+        to_leaders = []
+        for each in sent:
+            # An unanswered request may have arrived at any time until its operation ended.
+            state = self._state_of(replace(each, returned=each.returned or op.completed))
+            if state is None or state.may_lead:
+                to_leaders.append(each)
+        return to_leaders or [each for each in sent if each.returned is None] or sent
+
+    def _origin_of(self, op: Op) -> tuple[str, int] | None:
+        """Return the node that first appended an applied entry of ``op``, and when, if known."""
+        sessions = {
+            describe_session(*it) for it, index in self._writes.items() if index == op.index
+        }
+        copies = [
+            (event.at, node)
+            for node, trace in self._traces.items()
+            for event in trace
+            if isinstance(event, Appended)
+            and event.session in sessions
+            and event.term in self._applied.get(event.index, ())
+        ]
+        if not copies or any(node in self._around.shifted for _, node in copies):
+            return None
+        appended_at, node = min(copies)
+        return node, appended_at
 
     def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Diagnosis:
         """Say which node gave the impossible answer in operation ``culprit``, and in what state.
@@ -322,3 +361,13 @@ class TraceDiagnoser:
             return _State(applied, f"the leader of term {term}")
         by_then = f"{newest.node} already led term {newest.term}"
         return _State(applied, f"the deposed leader of term {term} ({by_then})")
+
+
+def _describe_ending(attempt: Attempt) -> str:
+    """Say why the client took an attempt for failed."""
+    if attempt.returned is None:
+        reason = f' ("{attempt.answer}")' if attempt.answer else ""
+        return f"its client took an unanswered request to {attempt.node} for a failure{reason}"
+    if attempt.answer == "answered":
+        return f"{attempt.node} had reported that it failed"
+    return f'{attempt.node} had answered "{attempt.answer}"'

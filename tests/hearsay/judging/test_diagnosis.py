@@ -23,7 +23,7 @@ from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faul
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.stalls import MATCH
 from hearsay.lab.diagnosis.surroundings import COMPARE
-from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
+from hearsay.lab.diagnosis.wrong_answers import UNKNOWN_OUTCOME, TraceDiagnoser
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import run_and_judge_simulated
@@ -138,6 +138,58 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
     assert anomaly.evidence == (0, 1)
     assert 'although n1 had answered "refused: stops"' in anomaly.diagnosis
     assert (anomaly.nodes, anomaly.at) == (("n1",), refused.returned)
+
+
+def attempt(node: str, departed: int, answer: str = "") -> Attempt:
+    """Return an attempt that is answered at once, or else given up as "cannot be reached"."""
+    if not answer:
+        return Attempt(client="p0", node=node, departed=departed, answer="cannot be reached")
+    return Attempt(client="p0", node=node, departed=departed, returned=departed + 1, answer=answer)
+
+
+REDIRECTED = [attempt("n0", departed, "does not lead") for departed in range(12, 25)]
+UNANSWERED = 'its client took an unanswered request to {} for a failure ("cannot be reached")'
+
+
+@pytest.mark.parametrize(
+    ("sent", "session", "ending", "blamed"),
+    [
+        ([attempt("n1", 8), *REDIRECTED, attempt("n1", 26)], "p0#1", UNANSWERED.format("n1"), ()),
+        ([attempt("n1", 8), *REDIRECTED, attempt("n1", 26)], "", UNANSWERED.format("n1"), ()),
+        ([attempt("n1", 8), attempt("n1", 26, "full")], "p0#1", UNANSWERED.format("n1"), ()),
+        ([attempt("n2", 8), attempt("n1", 26, "full")], "p0#1", UNANSWERED.format("n2"), ()),
+        ([attempt("n2", 8), *REDIRECTED], "", UNANSWERED.format("n2"), ()),
+        (
+            [
+                attempt("n2", 6),
+                attempt("n1", 7, "full"),
+                attempt("n1", 9, "full"),
+                attempt("n1", 26),
+            ],
+            "p0#1",
+            'n1 had answered "full"',
+            ("n1",),
+        ),
+        (REDIRECTED, "", 'n0 had answered "does not lead"', ("n0",)),
+    ],
+    ids=[
+        *("unanswered", "unanswered, entry unknown", "refused only later", "forwarded"),
+        *("forwarded, entry unknown", "refused but executed", "redirected but executed"),
+    ],
+)
+def test_a_failed_write_that_took_effect_names_the_attempt_that_was_executed(
+    sent: list[Attempt], session: str, ending: str, blamed: tuple[str, ...]
+) -> None:
+    history = parse_history("0: write x 1: failed [0, 30]\n1: read x -> 1 [40, 50]")
+    led = RoleChanged(at=5, role="leader", term=1)
+    traces: dict[str, list[NodeEvent]] = {
+        "n0": [Appended(28, 1, 1, 0, session)],
+        "n1": [led, Appended(11, 1, 1, 0, session), applied(35, 1)],
+        "n2": [],
+    }
+    found = TraceDiagnoser(history, traces, {("p0", 1): 0}, {0: sent}).of(STALE)
+    assert found.said == f"process 0's write of 1 took effect, although {ending}"
+    assert (found.nodes, found.rule) == (blamed, "" if blamed else UNKNOWN_OUTCOME)
 
 
 def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
