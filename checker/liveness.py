@@ -22,7 +22,7 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import may_forget
-from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, without_numbers
+from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, without_numbers
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 from hearsay.histories.quantities import by_number, join_names, seconds
 
@@ -30,6 +30,8 @@ SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive
 
 ELECTIONS_SHOWN: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
+MESSAGE_CHARACTERS_MAX: Final = 200
+"""The headline of a death quotes at most this much of the node's log."""
 
 
 def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
@@ -79,9 +81,9 @@ def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck |
     """Yield the events that tell of trouble, but for those that follow from another."""
     deaths = [event for event in events if isinstance(event, NodeDied)]
     yield from deaths
-    fatal = {(death.node, fatal_line(death.last_lines).strip()) for death in deaths}
+    fatal = {(death.node, message_of(fatal_line(death.last_lines)).strip()) for death in deaths}
     for alarm in (event for event in events if isinstance(event, LogAlarm)):
-        if (alarm.node, alarm.line.strip()) not in fatal:
+        if (alarm.node, message_of(alarm.line).strip()) not in fatal:
             yield alarm
     # Healing starts every node, so one that is dead for good has died again since.
     healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
@@ -93,11 +95,13 @@ def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck |
 
 
 def _death(death: NodeDied) -> Anomaly:
+    message = _fatal_message(death).strip()[:MESSAGE_CHARACTERS_MAX]
+    cause = f"{death.status}: {message}" if message else death.status
     return Anomaly(
         kind="unexpected death",
         symptom=_symptom(death),
         source=SOURCE,
-        explanation=f"{death.node} died by itself at {seconds(death.time)}: {death.status}",
+        explanation=f"{death.node} died by itself at {seconds(death.time)}: {cause}",
         details=death.last_lines,
         at=death.time,
         nodes=(death.node,),
@@ -105,11 +109,12 @@ def _death(death: NodeDied) -> Anomaly:
 
 
 def _alarm(alarm: LogAlarm) -> Anomaly:
+    message = message_of(alarm.line)
     return Anomaly(
         kind="log alarm",
-        symptom=without_numbers(alarm.line),
+        symptom=without_numbers(message),
         source="Logs.alarms",
-        explanation=f"{alarm.node} logged, at or before {seconds(alarm.time)}: {alarm.line}",
+        explanation=f"{alarm.node} logged, at or before {seconds(alarm.time)}: {message}",
         details=(f"the line matches {alarm.pattern!r}",),
         at=alarm.time,
         nodes=(alarm.node,),
@@ -188,11 +193,18 @@ def _symptom(death: NodeDied) -> str:
     if (status := death.exit_status) is None:
         return without_numbers(death.status)
     name = f"exit code {status}" if isinstance(status, int) else status
-    # Other signals come without warning, so the last line is whatever the node was busy with.
-    chose_to_end = isinstance(status, int) or status == "SIGABRT"
-    line = without_numbers(fatal_line(death.last_lines, may_be_any=chose_to_end))
+    line = without_numbers(_fatal_message(death))
     frame = crash_frame(death.last_lines) if line else None
     return (f"{name}: {line}" if line else name) + (f" (in {frame.function})" if frame else "")
+
+
+def _fatal_message(death: NodeDied) -> str:
+    """Return the message in which a process that ended by itself logged why; else ""."""
+    if (status := death.exit_status) is None:
+        return ""
+    # Other signals come without warning, so the last line is whatever the node was busy with.
+    chose_to_end = isinstance(status, int) or status == "SIGABRT"
+    return message_of(fatal_line(death.last_lines, may_be_any=chose_to_end))
 
 
 def _forgotten(

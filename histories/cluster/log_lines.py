@@ -6,7 +6,9 @@ import re
 from collections.abc import Sequence
 from itertools import takewhile
 from textwrap import dedent
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
+
+import msgspec
 
 _NEAR_THE_END: Final = 5
 """A program may log some more lines while it shuts down; an older complaint was not fatal."""
@@ -42,6 +44,17 @@ _LIBRARY_FRAME: Final = re.compile(
 )
 """Frames of runtimes and loggers, in which many different bugs end."""
 
+# The names that loggers give to the fields of a JSON line; a dot leads into an object.
+_MESSAGE_FIELDS: Final = ("message", "msg", "@message", "fields.message", "event")
+_ERROR_FIELDS: Final = (
+    *("error", "err", "error.message", "err.message", "fields.error"),
+    *("attr.error", "attr.error.errmsg"),  # MongoDB
+)
+_LEVEL_FIELDS: Final = ("level", "levelname", "@level", "log.level", "severity", "s")
+_STACK_FIELDS: Final = ("traceback", "exception", "exc_info", "stack_trace", "stack", "err.stack")
+_FATAL_LEVELS: Final = ("fatal", "panic", "critical", "f", "60")
+"""MongoDB writes "F", and pino and Bunyan write 60."""
+
 
 class Frame(NamedTuple):
     """A line of a stack trace, and the function that it names."""
@@ -53,19 +66,38 @@ class Frame(NamedTuple):
 def fatal_line(lines: Sequence[str], *, may_be_any: bool = True) -> str:
     """Return the line among a program's last ``lines`` that tells why it ended; "" if none does.
 
-    Stack traces are left out.  Of the last few other lines, it is the last one with a word like
-    "panic" or "fatal".  If none has one, it is the very last, provided that ``may_be_any``.
+    It is the first JSON line with a fatal level, since later errors come from shutting down.
+    Failing that, stack traces are left out.  Of the last few other lines, it is the last one with a
+    word like "panic" or "fatal".  If none has one, it is the very last, provided that
+    ``may_be_any``.
     """
     plain = dedent("\n".join(lines)).splitlines()
+    for line in plain:
+        if _field(_decoded(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
+            return line
     said = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
-    fatal = [line for line in said[-_NEAR_THE_END:] if _FATAL.search(line)]
+    fatal = [line for line in said[-_NEAR_THE_END:] if _sounds_fatal(line)]
     return next(reversed(fatal or (said if may_be_any else ())), "")
+
+
+def message_of(line: str) -> str:
+    """Return the message of a JSON log line, with its error; or any other line without colours.
+
+    ``{"level": "fatal", "msg": "cannot open", "error": "bad CRC"}`` gives "cannot open: bad CRC".
+    """
+    record = _decoded(line)
+    if not (message := _field(record, _MESSAGE_FIELDS)):
+        return _COLOUR.sub("", line)
+    error = _field(record, _ERROR_FIELDS)
+    return " ".join((message if error in message else f"{message}: {error}").split())
 
 
 def crash_frame(lines: Sequence[str]) -> Frame | None:
     """Return the program's innermost frame in the stack trace that comes with its fatal line."""
     if not (fatal := fatal_line(lines)):
         return None
+    if stack := _field(_decoded(fatal), _STACK_FIELDS):
+        return crash_frame(stack.splitlines())
     at = max(number for number, line in enumerate(lines) if fatal in line)
     # Python prints the stack before the error, innermost last; all others after it.
     before = takewhile(lambda line: line.startswith(" "), reversed(lines[:at]))
@@ -84,3 +116,27 @@ def without_numbers(line: str) -> str:
     words = _VARYING.sub("#", _COLOUR.sub("", line))
     words = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(words.split()))
     return "".join(filter(str.isprintable, words))[:_CHARACTERS_MAX].strip()
+
+
+def _sounds_fatal(line: str) -> bool:
+    """Return whether the message of a line, or its stack trace, has a word like "fatal"."""
+    return any(map(_FATAL.search, (message_of(line), _field(_decoded(line), _STACK_FIELDS))))
+
+
+def _decoded(line: str) -> dict[str, Any]:
+    """Return the fields of a JSON log line; any other line has none."""
+    try:
+        return msgspec.json.decode(line, type=dict[str, Any])
+    except (ValueError, RecursionError):  # msgspec's errors are ValueErrors, too.
+        return {}
+
+
+def _field(record: dict[str, Any], names: Sequence[str]) -> str:
+    """Return the first of these fields that is a text or a number; "" if there is none."""
+    for name in names:
+        nested: Any = record
+        for part in name.split("."):
+            nested = nested.get(part) if isinstance(nested, dict) else None
+        if (value := record.get(name, nested)) and isinstance(value, str | int):
+            return str(value)
+    return ""

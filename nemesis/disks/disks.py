@@ -16,7 +16,7 @@ from typing import Final, assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.histories.cluster.log_lines import fatal_line, message_of
 from hearsay.nemesis.conditions import (
     Corruption,
     DiskCondition,
@@ -431,4 +431,4 @@ def _short(what: str, lines: Sequence[str]) -> str:
     ``lines``, an excerpt of its log.
     """
     node_lines = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
-    return ": ".join((what, *(line[:_LINE_MAX] for line in node_lines[-1:])))
+    return ": ".join((what, *(message_of(line)[:_LINE_MAX] for line in node_lines[-1:])))

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.cluster.log_lines import without_numbers
+from hearsay.histories.cluster.log_lines import message_of, without_numbers
 
 LINE_MAX: Final = 500
 """A reported log line is cut to this many characters."""
@@ -105,6 +105,9 @@ class LogWatch:
     def _scan(self, line: LoggedLine) -> None:
         for pattern in self._patterns:
             if pattern.search(line.text) and len(self._reported) + len(self._found) < ALARMS_MAX:
-                alarm = Alarm(node=line.node, line=line.text[:LINE_MAX], pattern=pattern.pattern)
-                if (key := (line.node, without_numbers(alarm.line))) not in self._reported:
+                message = message_of(line.text)[:LINE_MAX]
+                # JSON that is cut short could not be decoded later.
+                text = line.text if len(line.text) <= LINE_MAX else message
+                alarm = Alarm(node=line.node, line=text, pattern=pattern.pattern)
+                if (key := (line.node, without_numbers(message))) not in self._reported:
                     self._found.setdefault(key, alarm)

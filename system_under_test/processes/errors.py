@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.histories.cluster.log_lines import fatal_line, message_of
 
 
 class ChildExitCode(IntEnum):
@@ -36,7 +36,7 @@ class ProcessFailed(LiveError):
 
     def __str__(self) -> str:
         lines = (fatal_line(self.last_log_lines), *self.last_log_lines[-1:])
-        said = "; ".join(dict.fromkeys(filter(None, map(str.strip, lines))))
+        said = "; ".join(dict.fromkeys(filter(None, (message_of(it).strip() for it in lines))))
         return f"{self.problem}; its output says: {said}" if said else self.problem
 
 

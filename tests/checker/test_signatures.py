@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 from dataclasses import replace
 
@@ -12,7 +13,7 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude, signatures
-from hearsay.histories.cluster.event import LogAlarm, NodeDied
+from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
 
@@ -164,6 +165,12 @@ EXITS, SEGV = 1, "SIGSEGV"
         ),
         (EXITS, "OSError: survived\nError: no log", "exit code 1: Error: no log"),
         (EXITS, "no log\nhearsay: a line of ours", "exit code 1: no log"),
+        (EXITS, '{"msg": "cut sho', 'exit code 1: {"msg": "cut sho'),
+        (
+            EXITS,
+            '{"level": "CRITICAL", "message": "no log"}' + "\nCancelledError" * 9,
+            "exit code 1: no log",
+        ),
         ("SIGABRT", "double free", "SIGABRT: double free"),
         (SEGV, "compacting", "SIGSEGV"),
         (None, "x", "did not start again: # was not ready"),
@@ -176,6 +183,57 @@ def test_a_crash_is_known_by_its_exit_status_and_fatal_line(
     lines = tuple(log.splitlines())
     death = NodeDied(time=Nanos(1), node="n0", status=words, last_lines=lines, exit_status=status)
     assert signatures({"it": check_liveness([death], {})}) == (f"it: unexpected death: {symptom}",)
+
+
+TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 3, in load\nKeyError: 7'
+
+
+@pytest.mark.parametrize(
+    ("fatal", "message", "symptom"),
+    [
+        (
+            {"level": "fatal", "ts": 1.5, "caller": "a.go:2", "msg": "no WAL", "error": "crc 17"},
+            "no WAL: crc 17",
+            "no WAL: crc #",
+        ),
+        ({"level": "panic", "msg": "hole\nat 12", "time": "Mon"}, "hole at 12", "hole at #"),
+        (
+            {
+                "t": {"$date": "1"},
+                "s": "F",
+                "msg": "Aborting",
+                "attr": {"error": {"errmsg": "EIO"}},
+            },
+            "Aborting: EIO",
+            "Aborting: EIO",
+        ),
+        ({"level": 60, "msg": "no log", "err": {"message": "no log"}}, "no log", "no log"),
+        ({"level": "ERROR", "fields": {"message": "it panics"}}, "it panics", "it panics"),
+        (
+            {"time": 1.5, "level": "error", "message": "stopping: 7", "traceback": TRACEBACK},
+            "stopping: 7",
+            "stopping: # (in load)",
+        ),
+        ({"fatal": [True]}, '{"fatal": [true]}', '{"fatal": [true]}'),
+    ],
+    ids=["zap", "logrus", "MongoDB", "pino", "tracing", "Python", "no message"],
+)
+def test_a_json_line_is_known_by_its_message(
+    fatal: dict[str, object], message: str, symptom: str
+) -> None:
+    lines = (json.dumps(fatal), json.dumps({"level": "info", "msg": "bye", "assertions": 0}))
+    death = NodeDied(time=Nanos(1), node="n0", status="ended", last_lines=lines, exit_status=1)
+    alarm = LogAlarm(time=Nanos(1), node="n0", line=lines[0], pattern=".")
+    journals: dict[str, list[Event]] = {"unexpected death": [alarm, death], "log alarm": [alarm]}
+    for kind, events in journals.items():
+        verdict = check_liveness(events, {})
+        assert isinstance(verdict, Invalid)
+        (anomaly,) = verdict.anomalies
+        assert anomaly.kind == kind
+        assert anomaly.explanation.endswith(f": {message}")
+    assert signatures({"it": check_liveness([death], {})}) == (
+        f"it: unexpected death: exit code 1: {symptom}",
+    )
 
 
 def test_a_log_alarm_is_known_by_its_line_without_numbers() -> None:

@@ -233,7 +233,7 @@ class Surroundings:
             return Diagnosis(said)
         source = run.source(node, at)
         # The explanations below apply only if an assertion about the log stopped the node.
-        if not source or "log" not in anomaly.explanation:
+        if not source or " log" not in anomaly.explanation:
             return NOTHING
         index, term = run.last_entry(node, at)
         for snapshot in run.events(node, SnapshotInstalled, booted, at):

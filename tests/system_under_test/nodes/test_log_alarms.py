@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
@@ -24,6 +25,14 @@ def test_each_line_is_reported_once_for_each_node(tmp_path: Path) -> None:
         Alarm(node="n1", line="panic: too", pattern="panic:"),
     ]
     assert list(watch.look()) == []
+
+
+def test_json_lines_differ_by_their_messages_however_long_they_are(tmp_path: Path) -> None:
+    log = tmp_path / "n0.log"
+    watch = LogWatch(LogFollower({"n0": log}), ("panic",))
+    lines = ({"level": "panic", "caller": "x" * 600, "msg": it} for it in ("hole", "lost", "hole"))
+    log.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
+    assert [alarm.line for alarm in watch.look()] == ["hole", "lost"]
 
 
 def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
