@@ -61,8 +61,13 @@ class Candidate:
 
     @property
     def size(self) -> tuple[int, ...]:
-        """Return the key by which candidates are ordered; fewer faults matter most."""
-        return len(self.steps), self.nodes, self.time_ns, self.clients
+        """Return the key by which candidates are ordered; their faults matter most."""
+        return *self.severity, self.nodes, self.time_ns, self.clients
+
+    @property
+    def severity(self) -> tuple[int, int]:
+        """Return the number of faults, and of those among them that do more than a kill."""
+        return len(self.steps), sum(as_kill(step.fault) is not None for step in self.steps)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -166,6 +171,12 @@ def _wait_less(step: Timed, steps: Sequence[Timed], began: Mapping[int, FaultBeg
 
 def _refinements(failed: Candidate) -> Iterator[tuple[Move, Candidate]]:
     """Yield simpler candidates that have the same number of faults."""
+    for index, step in enumerate(failed.steps if len(failed.steps) <= FEW else ()):
+        if (kill := as_kill(step.fault)) is not None:
+            yield (
+                Move("kill", (index,)),
+                _with_step(failed, index, structs.replace(step, fault=kill)),
+            )
     for nodes in (1, 2, NODES_MIN):
         if nodes < failed.nodes and (nodes >= NODES_MIN or _loses_no_minority(failed)):
             yield Move("nodes", (nodes,)), _with_nodes(failed, nodes)
@@ -183,8 +194,12 @@ def _refinements(failed: Candidate) -> Iterator[tuple[Move, Candidate]]:
         if (half_ns := _whole(step.duration_ns // 2)) >= SHORT_NS:
             simpler[Move("lasts", (index, half_ns))] = structs.replace(step, duration_ns=half_ns)
         for move, changed in simpler.items():
-            steps = (*failed.steps[:index], changed, *failed.steps[index + 1 :])
-            yield move, replace(failed, steps=steps)
+            yield move, _with_step(failed, index, changed)
+
+
+def _with_step(candidate: Candidate, index: int, step: Timed) -> Candidate:
+    steps = candidate.steps
+    return replace(candidate, steps=(*steps[:index], step, *steps[index + 1 :]))
 
 
 def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
@@ -332,24 +347,29 @@ def retarget(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
             return fault
 
 
+def as_kill(fault: Fault) -> Kill | None:
+    """Return the kill that is a part of ``fault``, or ``None`` unless that does more than a kill.
+
+    Shrinkers try it before all other changes to a fault: a result with a power loss sends its
+    reader to look for a missing sync.
+    """
+    if isinstance(fault, LosePower | TearLog | DamageFault | ReplaceNode | CrashAt):
+        return Kill(fault.target)
+    return None
+
+
 def simpler_faults(fault: Fault) -> Iterator[Fault]:
     """Yield faults that do a part of what ``fault`` does, or the same with rounder numbers.
 
     The simplest comes first.  None is harsher or of another manner, as a cut is for a slow link:
-    that might cause the same symptom by another bug.
+    that might cause the same symptom by another bug.  A mere kill is left to ``as_kill``.
     """
     match fault:
-        case LosePower(target=target, torn=torn):
-            yield Kill(target)
-            if torn:
-                yield LosePower(target)
-        case TearLog(target=target) | DamageFault(target=target):
-            yield Kill(target)
+        case LosePower(target=target, torn=torn) if torn:
+            yield LosePower(target)
         case ReplaceNode(target=target):
-            yield Kill(target)
             yield RemoveNode(target)
         case CrashAt(target=target, moment=moment, count=count, files=files):
-            yield Kill(target)
             if count > 1:
                 yield CrashAt(target, moment, 1, files)
                 yield CrashAt(target, moment, count // 2, files)

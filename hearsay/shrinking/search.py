@@ -40,7 +40,7 @@ from hearsay.shrinking.candidate import KEEP, Candidate, Move, Symptom, moves
 MEASUREMENTS: Final = 5
 """The number of fresh trials that measure how often the result fails."""
 TRIES_MAX: Final = 12
-"""A move is tried at most this many times, unless it drops a single fault."""
+"""A move is tried at most this many times, unless it drops or weakens a single fault."""
 HOPELESS: Final = 20
 """The search ends if nothing has failed again, and the original has passed this many times."""
 
@@ -99,12 +99,12 @@ class _Tried:
 
     @property
     def is_credible(self) -> bool:
-        """Return whether it fails often enough; losing a fault is worth a lower rate."""
+        """Return whether it fails often enough; fewer or milder faults are worth a lower rate."""
         if self.parent is None or self.seed is not None:
             return True
         odds = self.parent.all.passes / (self.parent.all.failures + 1)
-        has_fewer = len(self.candidate.steps) < len(self.parent.candidate.steps)
-        passes_max = max(5, 3 * odds) if has_fewer else max(1, 1.5 * odds)
+        is_milder = self.candidate.severity < self.parent.candidate.severity
+        passes_max = max(5, 3 * odds) if is_milder else max(1, 1.5 * odds)
         return self.all.failures > 0 and self.all.passes <= passes_max * self.all.failures
 
 
@@ -230,6 +230,8 @@ class LiveSearch:
                 # And perhaps only one of the move's forms can fail, so each gets its own tries.
                 is_last_chance = len(forms[0].steps) == len(base.faults) - 1
                 limit, doubt = tries * (1 + is_last_chance * len(forms)), _spent_on_more(base, move)
+            elif forms[0].severity < base.candidate.severity:
+                limit, doubt = 2 * tries, 0  # As for the last chance to drop a fault.
             else:  # Such a move is of use only if it fails often.
                 limit, doubt = tries // 2, 0 if move.name == KEEP else 2
             if spent < max(limit, len(forms)) and (base.all.failures or move.name == KEEP):

@@ -29,7 +29,13 @@ from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.schedule import Timed
-from hearsay.shrinking.candidate import certain, simpler_calls, simpler_faults, without_triggers
+from hearsay.shrinking.candidate import (
+    as_kill,
+    certain,
+    simpler_calls,
+    simpler_faults,
+    without_triggers,
+)
 from hearsay.workloads.generators.combinators import ScriptedCall, script_of
 
 Item = TypeVar("Item")
@@ -180,6 +186,7 @@ class Shrinking:
                 ("ending early", self._end_early),
                 ("dropping operations", self._drop_calls),
                 ("dropping faults", self._drop_faults),
+                ("replacing faults by kills", self._prefer_kills),
                 ("making clocks, disks and network less random", self._calm),
                 ("aiming faults at specific nodes", self._name_targets),
                 ("dropping settings", self._drop_settings),
@@ -277,6 +284,14 @@ class Shrinking:
 
     def _drop_faults(self) -> None:
         self._ddmin(simpler.faults_of, simpler.with_faults)
+
+    def _prefer_kills(self) -> None:
+        """Try a kill for each harsher fault, with other seeds too: it changes the random draws."""
+        for number, step in enumerate(simpler.faults_of(self.best)):
+            if (kill := as_kill(step.fault)) is not None:
+                faults = list(simpler.faults_of(self.best))
+                faults[number] = replace(step, fault=kill)
+                self.fails_somewhere(simpler.with_faults(self.best, faults))
 
     def _drop_calls(self) -> None:
         self._ddmin(simpler.calls_of, simpler.with_calls)

@@ -5,10 +5,12 @@ from __future__ import annotations
 import random
 from collections import deque
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.disk import LoseDisk, LosePower
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.target import AnyNode, Follower, Leader
@@ -97,6 +99,21 @@ def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
     search, _ = searched(lambda one: KILL in faults_of(one), original=original)
     assert search.best is not None
     assert faults_of(search.best) == [KILL]
+
+
+@pytest.mark.parametrize("harsh", [LosePower(Leader(), torn=True), LoseDisk(Leader())])
+@pytest.mark.parametrize("kill_rate", [0.6, 0])
+def test_a_kill_replaces_a_harsher_fault_if_it_suffices(harsh: Fault, kill_rate: float) -> None:
+    original = replace(ORIGINAL, steps=(step(2, 2, Pause(Follower())), step(5, 2, harsh)))
+
+    def chance(candidate: Candidate) -> float:
+        faults = faults_of(candidate)
+        return 0.9 if harsh in faults else kill_rate * (KILL in faults)
+
+    for seed in range(8):
+        search, _ = searched(chance, seed, original)
+        assert search.best is not None
+        assert faults_of(search.best) == [KILL if kill_rate else harsh]
 
 
 def test_a_run_that_never_fails_again_has_no_result() -> None:

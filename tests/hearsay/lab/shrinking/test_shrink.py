@@ -44,6 +44,7 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_nodes,
 )
 from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.faults.network import DropReplies, Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.links.conditions import Slow
@@ -274,6 +275,13 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     fewer = with_nodes(small(faults=(fault(1000, 1000, kill),)), 3)
     assert fewer.world.nodes == fewer.options.nodes == 3
     assert [step.fault for step in faults_of(fewer)] == [Kill(Named((NodeId("n1"),)))]
+
+
+def test_a_power_loss_becomes_a_kill_if_that_suffices() -> None:
+    plan = read_regression(SHRUNK / "nothing-on-disk.json").plan
+    harsher = [replace(step, fault=LosePower(All(), torn=True)) for step in faults_of(plan)]
+    best = search_from(simulate(with_faults(plan, harsher))).best
+    assert [type(step.fault) for step in faults_of(best)] == [Kill]
 
 
 def test_a_fault_keeps_its_manner() -> None:
