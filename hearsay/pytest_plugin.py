@@ -32,7 +32,6 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 import hearsay
-from hearsay.base.kernel_cache import use_kernel_cache
 from hearsay.base.wall_clock import fresh_seed
 
 if TYPE_CHECKING:
@@ -139,19 +138,10 @@ def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
     It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
     given are chosen by the seed.
     """
-    from hearsay.campaign.simulator import simulator_for
-    from hearsay.campaign.task import Task
-    from hearsay.library.progress import CHECK_SECONDS
-    from hearsay.runs.resolve import read_options
-    from hearsay.runs.store import RunStore
-
-    use_kernel_cache()
-    store, defaults = RunStore(_store(request)), _options(request)
+    defaults = {"simulated": True, "store": _store(request), **_options(request)}
 
     def judge(**options: Any) -> JudgedRun:
-        given = read_options(_begin_run(request, {**defaults, **options}))
-        task = Task(number=0, live=False, seed=given.pop("seed"), given=given)
-        return simulator_for(task).run(task, store, check_seconds=CHECK_SECONDS)
+        return hearsay.run(**_begin_run(request, {**defaults, **options}))
 
     return Asserting(judge)
 

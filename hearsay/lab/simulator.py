@@ -1,4 +1,4 @@
-"""The simulator of the built-in cluster, as campaigns and the pytest plugin use it."""
+"""The simulator of the built-in cluster, as campaigns and ``hearsay.run`` use it."""
 
 from __future__ import annotations
 
@@ -26,6 +26,8 @@ from hearsay.lab.shrinking.regression import (
 from hearsay.lab.simulated.run import Plan, can_simulate, mutant_of, simulate
 from hearsay.lab.simulated.store import run_and_judge_simulated
 from hearsay.library.judged_run import JudgedRun
+from hearsay.library.progress import CHECK_SECONDS
+from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
@@ -75,6 +77,12 @@ class RaftSimulator(Simulator):
 
     def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
         return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
+
+
+def run_seed(store: RunStore, given: GivenOptions, seed: int) -> JudgedRun:
+    """Simulate and judge one run outside a campaign; store it unless it is valid."""
+    task = Task(number=0, live=False, seed=seed, given=dict(given))
+    return RaftSimulator().run(task, store, check_seconds=CHECK_SECONDS)
 
 
 def _plan(task: Task) -> Plan:

@@ -23,7 +23,7 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json
 from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.kinds import is_usual, variants_of, without_variant
-from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
+from hearsay.runs.store import CAMPAIGNS, SCHEDULES, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
 
@@ -320,7 +320,7 @@ def _folders(root: Path) -> dict[str, int]:
         entry.name: entry.stat().st_mtime_ns
         for entry in sorted(entries, key=lambda entry: entry.name)
         if entry.is_dir(follow_symlinks=False)
-        and entry.name != CAMPAIGNS
+        and entry.name not in (CAMPAIGNS, SCHEDULES)
         and not entry.name.startswith(".")
     }
 

@@ -5,6 +5,7 @@
     runs/<workload>/<UTC time>-<seed>/
       run.json  schedule.json  journal.jsonl  nodes/  verdict.json  report.html
     runs/campaigns/                     files of ``hearsay.campaign``
+    runs/schedules/                     schedules that ``hearsay.run`` was given as objects
     runs/latest, runs/latest-failed     links, replaced atomically
     runs/.hearsay-index.sqlite          ``hearsay.runs.index``; can be deleted at any time
     runs/.gitignore                     keeps the store out of the user's commits
@@ -18,7 +19,7 @@ import shutil
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from hashlib import file_digest
+from hashlib import file_digest, sha256
 from pathlib import Path
 from threading import get_ident
 from typing import Final
@@ -42,7 +43,9 @@ from hearsay.runs.verdict_file import read_verdicts
 LATEST = "latest"
 LATEST_FAILED = "latest-failed"
 CAMPAIGNS = "campaigns"
-"""The store's subdirectory for campaigns. Its other subdirectories are named after workloads."""
+"""The store's subdirectory for campaigns."""
+SCHEDULES = "schedules"
+"""Its subdirectory for schedules. All other subdirectories are named after workloads."""
 
 FREE_MIN: Final = 32 << 20
 """A run needs at least this much free space on the disk, in bytes."""
@@ -240,6 +243,19 @@ class RunStore:
             ) from error
         self._link(LATEST, run)
         return run
+
+    def add_schedule(self, schedule: Schedule) -> Path:
+        """Write a schedule to a file that commands can name; equal schedules share one.
+
+        Raises:
+            EnvironmentFailure: The file cannot be written.
+        """
+        text = schedules.encode(schedule)
+        file = self.root / SCHEDULES / f"{sha256(text).hexdigest()[:16]}.json"
+        with writing(file):
+            self.make_folder(file.parent)
+            replace_file(file, text)
+        return file
 
     def adopt(self, run: RunDirectory) -> RunDirectory:
         """Move a failed run here from another store; point ``latest`` and ``latest-failed`` at it.

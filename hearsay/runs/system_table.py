@@ -25,6 +25,8 @@ class Entry:
         module: The module whose variable ``system`` is the ``System``.
         inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
         simulator: Its ``campaign.simulator.Simulator``.
+        simulate: A function that makes one simulated run for ``hearsay.run``, from a store, the
+            given options and a seed.
         shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
             the exit code; or ``None`` if the failure does not show there.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
@@ -37,6 +39,7 @@ class Entry:
     module: str
     inspector: str = ""
     simulator: str = ""
+    simulate: str = ""
     shrinker: str = ""
     bugs: str = ""
     commands: str = ""
@@ -69,6 +72,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
         simulator="hearsay.lab.simulator:RaftSimulator",
+        simulate="hearsay.lab.simulator:run_seed",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",

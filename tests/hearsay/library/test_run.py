@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import signal
 from contextlib import nullcontext
 from pathlib import Path
@@ -11,10 +12,15 @@ import pytest
 
 import hearsay
 from hearsay import BadInput
+from hearsay.base.names import SECOND, Nanos
 from hearsay.library import run as library
 from hearsay.library.progress import CheckProgress
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.target import All
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
+from tests.commands import hearsay_here
 from tests.hearsay.cli.inspecting.test_check import journal
 from tests.processes import ROOT, python
 
@@ -160,3 +166,22 @@ def test_wrong_option_is_bad_input_and_makes_no_run(
     with pytest.raises(BadInput, match=problem):
         hearsay.run(store=tmp_path, **options)
     assert not list(tmp_path.iterdir())
+
+
+def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: Path) -> None:
+    kill = Timed(at_ns=Nanos(2 * SECOND), duration_ns=Nanos(0), fault=Kill(All()))
+    run = hearsay.run(
+        simulated=True,
+        schedule=Schedule(steps=(kill, heal_at(3 * SECOND))),
+        bug="nothing-on-disk",
+        workload="list-append",
+        nodes=3,
+        time=3,
+        seed=1,
+        store=tmp_path,
+    )
+    assert (run.word, run.faults) == ("invalid", ("kill",))
+    assert len(run.dependency_graph()) == len(run.history.ops)
+    again = hearsay_here(*shlex.split(run.command)[1:], cwd=tmp_path)
+    assert again.returncode == 1
+    assert run.signatures[0] in again.stdout
