@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
-from hearsay.base.names import PPM
+from hearsay.base.names import PPM, Nanos
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
@@ -12,6 +14,9 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.checks import promises_of
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.faults.clock import DriftClock
+from hearsay.nemesis.schedule import Schedule, Timed, encode, heal_at
+from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from tests.sampling import deep_after
@@ -48,6 +53,17 @@ def test_clocks_run_apart_by_no_more_than_nodes_are_told() -> None:
         assert isinstance(allowed, int)
         assert drift > 0
         assert (PPM + drift) * PPM <= (PPM - drift) * (PPM + allowed)
+
+
+def test_a_given_schedule_with_wrong_clocks_gets_lease_reads_only_on_request(
+    tmp_path: Path,
+) -> None:
+    drift = Timed(at_ns=Nanos(0), duration_ns=Nanos(1), fault=DriftClock(Leader(), -400_000))
+    file = tmp_path / "schedule.json"
+    file.write_bytes(encode(Schedule(steps=(drift, heal_at(1)))))
+    given = {"schedule": str(file)}
+    assert {draw_plan(seed, given).options.reads for seed in range(10)} == {"linearizable"}
+    assert draw_plan(0, {**given, "reads": "lease"}).options.reads == "lease"
 
 
 def test_limits_are_small_where_they_are_to_be_reached() -> None:
