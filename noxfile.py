@@ -16,6 +16,7 @@ from pathlib import Path
 import nox
 
 from hearsay.base.operating_system import cores
+from hearsay.base.wall_clock import fresh_seed
 from hearsay.machine.kernel import TOOLS, NoSource, build_kernel
 from hearsay.runs.system_table import SYSTEMS
 
@@ -101,6 +102,20 @@ def coverage(session: nox.Session) -> None:
     """Report which of its lines ten minutes of nightly execute live; or name a campaign file."""
     _pip_install(session, "test")
     session.run(PYTHON, "-m", "benchmarks.live_coverage", *session.posargs)
+
+
+@nox.session
+def schedules(session: nox.Session) -> None:
+    """Let Hypothesis search for a schedule of faults that breaks it in simulation (3 min).
+
+    The argument is the seed of an earlier search to repeat.
+    """
+    _pip_install(session, "test")
+    seed = session.posargs[0] if session.posargs else fresh_seed()
+    session.log(f"seed {seed}; to repeat this search: nox -s schedules -- {seed}")
+    test = "tests/hearsay/test_strategies.py::test_no_schedule_breaks_the_built_in_cluster"
+    options = ("-m", "deep", f"--hypothesis-seed={seed}", "--hypothesis-show-statistics")
+    session.run(PYTHON, "-m", "pytest", test, *options, env={"HYPOTHESIS_PROFILE": "nightly"})
 
 
 def _campaign(session: nox.Session) -> None:

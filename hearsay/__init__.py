@@ -6,6 +6,7 @@
   ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes that it returns.
 * A ``Workload`` chooses the calls, perhaps with ``hearsay.generators``.  A ``Model`` says what the
   right answers are, and a checker is a function from a ``History`` to each ``Anomaly`` in it.
+* ``hearsay.strategies`` lets Hypothesis generate and shrink schedules of faults for ``run``.
 
 Each name is imported on first use, so that Hearsay's pytest plugin does not slow down unrelated
 test sessions.
@@ -204,7 +205,7 @@ _MODULES: Final = {
 
 
 def __getattr__(name: str) -> Any:
-    if name == "generators":
+    if name in ("generators", "strategies"):
         return import_module(f"{__name__}.{name}")
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -103,6 +103,17 @@ jobs:
       - run: ./setup
       - run: .venv/bin/nox -s soak -- properties
 
+  schedules:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: ./setup
+      - run: .venv/bin/nox -s schedules
+
   witness:
     runs-on: ubuntu-latest
     timeout-minutes: 45

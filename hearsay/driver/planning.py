@@ -100,8 +100,6 @@ def plan_faults(
                 " the field 'when'",
             )
         return load_schedule(options.schedule, nodes, catalogue)
-    kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
-    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in kinds)
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
@@ -109,7 +107,7 @@ def plan_faults(
     try:
         return plan(
             derive(options.seed, "nemesis"),
-            tuple(chain.from_iterable(named)),
+            fault_kinds(options, catalogue),
             nodes,
             until,
             pace=pace or fixed,
@@ -122,6 +120,14 @@ def plan_faults(
         )
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadOption("--faults", str(error)) from error
+
+
+def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
+    """Return the kinds and variants that ``--faults`` asks for, with "all" spelled out."""
+    nodes = node_names(options)
+    kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
+    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in kinds)
+    return tuple(chain.from_iterable(named))
 
 
 def fixed_pace(options: RunOptions) -> Pace | None:

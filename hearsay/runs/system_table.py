@@ -27,6 +27,7 @@ class Entry:
         simulator: Its ``campaign.simulator.Simulator``.
         simulate: A function that makes one simulated run for ``hearsay.run``, from a store, the
             given options and a seed.
+        simulated_faults: The ``Catalogue`` of the faults that its simulator injects.
         shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
             the exit code; or ``None`` if the failure does not show there.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
@@ -40,6 +41,7 @@ class Entry:
     inspector: str = ""
     simulator: str = ""
     simulate: str = ""
+    simulated_faults: str = ""
     shrinker: str = ""
     bugs: str = ""
     commands: str = ""
@@ -73,6 +75,7 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
         simulator="hearsay.lab.simulator:RaftSimulator",
         simulate="hearsay.lab.simulator:run_seed",
+        simulated_faults="hearsay.lab.own_faults:SIMULATED",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",

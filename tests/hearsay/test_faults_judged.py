@@ -16,11 +16,10 @@ from hearsay.lab.simulated.run import Plan, Simulated, simulate
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import CrashAt, Kill
-from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from tests.fault_strategies import arrange
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)
@@ -33,7 +32,7 @@ def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> Simulated:
         Timed(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
         for at, fault in enumerate(faults)
     ]
-    schedule = arrange(steps, 5 * SECOND)
+    schedule = Schedule(steps=(*steps, heal_at(5 * SECOND)))
     return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=3)))
 
 

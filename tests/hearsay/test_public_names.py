@@ -51,7 +51,7 @@ def test_every_public_class_and_function_has_a_docstring_of_its_own() -> None:
 def test_reference_has_every_public_name() -> None:
     page = (ROOT / "docs/reference.md").read_text(encoding="utf-8")
     listed = re.findall(r"^::: hearsay\.(\w+)$", page, re.MULTILINE)
-    assert sorted(listed) == sorted([*hearsay.__all__, "generators"])
+    assert sorted(listed) == sorted([*hearsay.__all__, "generators", "strategies"])
 
 
 def test_importing_hearsay_loads_nothing_else() -> None:

@@ -14,7 +14,7 @@ from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, forms_of, names_in
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.target import Leader
-from tests.fault_strategies import conditions
+from tests.nemesis.any_fault import conditions
 
 
 @pytest.mark.parametrize("name", FAULT_KINDS)

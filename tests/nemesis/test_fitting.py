@@ -16,10 +16,10 @@ from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import inject
 from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.schedule import Timed, check_fits, misfit
+from hearsay.nemesis.schedule import Schedule, Timed, check_fits, heal_at, misfit
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import FakeSystem, node_names
-from tests.fault_strategies import arrange, faults
+from tests.nemesis.any_fault import faults
 
 N9 = Named((NodeId("n0"), NodeId("n9")))
 
@@ -48,7 +48,7 @@ def test_a_misfit_is_told_with_its_field(
 
 def test_the_step_that_does_not_fit_is_named() -> None:
     steps = [Timed(at_ns=Nanos(at), duration_ns=Nanos(1), fault=Pause(N9)) for at in (3, 4)]
-    paused = arrange(steps, 9)
+    paused = Schedule(steps=(*steps, heal_at(9)))
     with pytest.raises(MalformedSchedule, match="step 0: target: 'n9' is not one of"):
         check_fits(paused, node_names(9))
     check_fits(paused, node_names(10))

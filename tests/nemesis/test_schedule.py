@@ -19,8 +19,9 @@ from hearsay.nemesis.faults.network import (
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.schedule import Schedule, Timed, decode, encode
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
+from hearsay.strategies import schedules_of
 from tests.fake_system import node_names
-from tests.fault_strategies import arrange, schedules
+from tests.nemesis.any_fault import faults
 
 EVERY_FAULT: tuple[Fault, ...] = (
     Isolate(Named((NodeId("n0"), NodeId("n2")))),
@@ -50,7 +51,7 @@ def test_a_schedule_of_every_fault_survives_json() -> None:
     assert encode(decode(encode(schedule))) == encode(schedule)
 
 
-@given(schedules(node_names(5), 60_000_000_000, faults_max=20))
+@given(schedules_of(faults(node_names(5)), 60_000_000_000, faults_max=20))
 def test_any_schedule_survives_json_and_prints_a_line_a_step(schedule: Schedule) -> None:
     assert decode(encode(schedule)) == schedule
     assert len(schedule.describe().splitlines()) == len(schedule.steps)
@@ -81,9 +82,6 @@ def test_faults_may_overlap() -> None:
     steps = (timed(0, 9, Kill(Leader())), timed(3, 2, Bridge()), timed(3, 6, Pause(AnyNode())))
     schedule = Schedule(steps=(*steps, timed(9, 0, HealAll())))
     assert decode(encode(schedule)) == schedule
-    assert arrange(reversed(steps), 9).steps[0] == steps[0]
-    cut_short = arrange(steps, 4).steps
-    assert [step.at_ns + step.duration_ns for step in cut_short] == [4, 4, 4, 4]
 
 
 @pytest.mark.parametrize(

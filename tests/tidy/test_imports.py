@@ -22,7 +22,7 @@ PROCESSES, HOLDS = f"{SYSTEM}.processes", f"{SYSTEM}.nodes.holds"
 CORE, PORTS, HOST = f"{RAFT}.core", f"{RAFT}.ports", f"{RAFT}.host"
 RUNTIME, SIMULATION, MUTANTS = f"{RAFT}.runtime", f"{RAFT}.simulation", f"{RAFT}.mutants"
 PROTOS, LAB, TABLE = "hearsay.protos", "hearsay.lab", "hearsay.runs.system_table"
-PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators")}
+PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators", "strategies")}
 GRPC = {"grpc", "google.protobuf"}
 # What a node of the built-in cluster shares with the harness: the format of its trace.
 OF_A_NODE = {BASE, f"{HISTORIES}.cluster.trace"}
@@ -63,6 +63,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     DATABASES: {*PUBLIC, "nats", "psycopg", "pymongo", "pymysql", "pysyncobj", "redis"}
     | {"bson", "kazoo", "pika", "valkey"},
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")},
+    "hearsay.strategies": {"hearsay", "hypothesis"},
     "hearsay.pytest_plugin": {"hearsay", "pytest"},
     "benchmarks": {"hearsay", *GRPC, "grpc_tools", "numpy", "pysyncobj", "playwright"}
     | {"coverage", "rich", "typer", "tests"},
@@ -248,7 +249,7 @@ def test_nobody_imports_the_simulated_world_from_the_live_one() -> None:
     assert list(_violations(f"{RUNTIME}.clock", ast.walk(planted))) != []
 
 
-def test_nothing_needs_hypothesis() -> None:
+def test_only_the_strategies_need_hypothesis() -> None:
     planted = ast.parse("from hypothesis import given")
     assert list(_violations("hearsay.lab.exploration.swarm", ast.walk(planted))) == [
         "1: hearsay may not import hypothesis.given",

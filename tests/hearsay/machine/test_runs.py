@@ -6,6 +6,7 @@ import compileall
 import json
 import os
 import select
+import shlex
 import shutil
 import signal
 import subprocess
@@ -13,13 +14,20 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
+from hypothesis import Phase, find, settings
 
+from hearsay import JudgedRun
+from hearsay import run as run_system
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.journal import read_journal
+from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import start_of
+from hearsay.strategies import schedules
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
@@ -335,3 +343,22 @@ def test_a_node_that_cannot_start_is_reported_as_in_a_live_run(project: Path) ->
     assert "no licence" in said
     assert "/run/hearsay" not in said
     assert "make it again with: hearsay run" in say(project, "replay", code=2)
+
+
+def test_hypothesis_finds_and_shrinks_a_schedule_that_always_fails(project: Path) -> None:
+    system = project / "system.py"
+    options: dict[str, Any] = {"faults": "pause,kill", "time": 4, "rate": 30}
+
+    def run_with(schedule: Schedule) -> JudgedRun:
+        store = project / "runs"
+        return run_system(
+            system, schedule=schedule, deterministic=True, seed=1, store=store, **options
+        )
+
+    smallest = find(
+        schedules(system, faults_max=3, **options),
+        lambda schedule: run_with(schedule).word == "invalid",
+        settings=settings(derandomize=True, max_examples=30, phases=[Phase.generate, Phase.shrink]),
+    )
+    assert [kind_of(step.fault) for step in smallest.steps[:-1]] == ["kill"]
+    say(project, *shlex.split(run_with(smallest).command)[1:], code=1)

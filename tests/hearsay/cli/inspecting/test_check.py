@@ -218,7 +218,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 
 NEVER_NEEDED = (
-    *("numba", "scipy", "networkx", "grpc", "rich.progress"),
+    *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.progress"),
     *("hearsay.judging.analysis", "hearsay.nemesis", "hearsay.workloads.bank"),
     "hearsay.system_under_test.gossip_raft.mutants",
 )

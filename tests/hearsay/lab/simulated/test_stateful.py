@@ -15,8 +15,8 @@ from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from tests.fault_strategies import faults
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
+from tests.nemesis.any_fault import faults
 from tests.system_under_test.gossip_raft.simulation.strategies import world_options
 
 STEPS_MAX: Final = 12

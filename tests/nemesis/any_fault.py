@@ -1,15 +1,15 @@
-"""Hypothesis strategies for targets, faults and schedules.
+"""Hypothesis strategies for faults with any target and any parameters, to test their handling.
 
-Every fault that they draw can be injected, but may have no effect.
+``hearsay.strategies`` draws only from a catalogue, whose faults a correct system survives.  Every
+fault that is drawn here can be injected, but may have no effect, or destroy the cluster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final, get_args
 
 from hypothesis import strategies as st
-from msgspec.structs import replace
 
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis.conditions import STEPS
@@ -65,7 +65,6 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 from hearsay.nemesis.partition import RING_MIN
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -180,38 +179,3 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         ),
         st.builds(SlowDisk, target, LATENCIES),
     )
-
-
-@st.composite
-def schedules(
-    draw: st.DrawFn,
-    nodes: Sequence[NodeId],
-    healed_ns: int,
-    *,
-    faults_max: int = 6,
-) -> Schedule:
-    """Draw a schedule of up to ``faults_max`` faults that may overlap; heal at ``healed_ns``."""
-    milliseconds = st.integers(0, healed_ns // MS)
-    timed = st.builds(
-        lambda at, duration, fault: Timed(
-            at_ns=Nanos(at * MS), duration_ns=Nanos(duration * MS), fault=fault
-        ),
-        milliseconds,
-        milliseconds,
-        faults(nodes),
-    )
-    return arrange(draw(st.lists(timed, max_size=faults_max)), healed_ns)
-
-
-def arrange(steps: Iterable[Timed], healed_ns: int) -> Schedule:
-    """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
-
-    A fault that would last beyond ``healed_ns`` is cut short; one that would begin at or after that
-    time is left out.
-    """
-    kept = [
-        replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
-        for step in sorted(steps, key=lambda step: step.at_ns)
-        if step.at_ns < healed_ns
-    ]
-    return Schedule(steps=(*kept, heal_at(healed_ns)))

@@ -1,0 +1,114 @@
+"""Hypothesis strategies that generate schedules of faults, and shrink those that fail.
+
+```python
+OPTIONS = {"system": "system.py", "deterministic": True, "faults": "kill,pause", "time": 10}
+
+
+@settings(deadline=None, max_examples=20, phases=[Phase.generate, Phase.shrink])
+@given(schedules(**OPTIONS))
+def test_no_schedule_breaks_it(schedule):
+    run = hearsay.run(schedule=schedule, seed=1, **OPTIONS)
+    assume(run.word != "inconclusive")
+    assert run
+```
+
+Hypothesis needs runs that repeat exactly, so they must be deterministic or simulated.  Its
+phase `explain` would make hundreds of further runs, so leave that out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from os import PathLike
+from pkgutil import resolve_name
+from typing import Any, Final
+
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from hearsay.base.errors import BadOption
+from hearsay.base.loading import naming
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.driver.planning import fault_kinds, node_names
+from hearsay.driver.system_file import load_catalogue
+from hearsay.library.run import live_options_of, simulated_options_of
+from hearsay.nemesis.errors import ImpossiblePlan
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
+from hearsay.nemesis.plan import Pace
+from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.runs.options import RunOptions
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.system_under_test.system import System
+
+__all__ = ["schedules"]
+
+TICK_NS: Final = 100 * MS
+"""Times are multiples of this; with finer ones, shrinking would take many more runs."""
+
+
+@naming()
+def schedules(
+    system: System | type[System] | str | PathLike[str] | None = None,
+    *,
+    simulated: bool = False,
+    faults_max: int = 6,
+    **options: Any,
+) -> st.SearchStrategy[Schedule]:
+    """Return a strategy for the `schedule` of `hearsay.run`, with faults that the system supports.
+
+    Faults may overlap, and all have ended shortly before the run does.  A schedule shrinks to
+    fewer, earlier and shorter faults, to single ones instead of series, and to kills if `faults`
+    includes them.
+
+    Args:
+        system: The system, as for `hearsay.run`.
+        simulated: True for simulated runs of the built-in cluster.
+        faults_max: The largest number of faults; a series, such as a rolling restart, counts once.
+        **options: The options of `hearsay.run`.  `faults` names the kinds to choose from, or is
+            "all"; `nodes` and `time` are those that the schedule must fit.
+
+    Raises:
+        BadInput: An option is wrong, or the system does not support a kind of fault.
+    """
+    if simulated:
+        chosen = RunOptions(**{"seed": 0, **simulated_options_of(system, options)})
+        catalogue = resolve_name(SYSTEMS[BUILT_IN].simulated_faults)
+    else:
+        chosen = live_options_of(system, options)
+        catalogue = load_catalogue(chosen)
+    kinds = fault_kinds(chosen, catalogue)
+    try:
+        forms = {kind: catalogue.forms(kind, node_names(chosen)) for kind in kinds}
+    except ImpossiblePlan as error:
+        raise BadOption("--faults", str(error)) from error
+    if not forms:
+        raise BadOption("--faults", "a schedule needs at least one kind of fault to choose from")
+    ordered = sorted((forms[kind] for kind in catalogue.kinds if kind in forms), key=_complexity)
+    time_ns = round(chosen.time_s * SECOND)
+    healed_ns = time_ns - min(Pace().tail_ns, time_ns // 4)
+    return schedules_of(st.sampled_from(ordered).flatmap(st.sampled_from), healed_ns, faults_max)
+
+
+@st.composite
+def schedules_of(
+    draw: st.DrawFn, forms: st.SearchStrategy[Form], healed_ns: int, faults_max: int
+) -> Schedule:
+    """Draw up to ``faults_max`` forms with their times; cut off what lasts beyond ``healed_ns``."""
+
+    def times(most_ns: int) -> st.SearchStrategy[int]:
+        return st.integers(0, most_ns // TICK_NS).map(lambda ticks: ticks * TICK_NS)
+
+    timed = st.tuples(forms, times(healed_ns - 1), times(Pace().duration_max_ns))
+    steps = [
+        replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
+        for form, at_ns, duration_ns in draw(st.lists(timed, max_size=faults_max))
+        for step in steps_of(form, at_ns, duration_ns)
+        if step.at_ns < healed_ns
+    ]
+    return Schedule(steps=(*sorted(steps, key=lambda step: step.at_ns), heal_at(healed_ns)))
+
+
+def _complexity(forms: Sequence[Form]) -> tuple[bool, bool]:
+    """Rank a kind by its forms: while it shrinks, Hypothesis is sure to try only the first few."""
+    return any(isinstance(form, FaultSeries) for form in forms), not isinstance(forms[0], Kill)
