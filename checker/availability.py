@@ -199,10 +199,7 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
         calm = led and all(map(_leaves_the_rest, kinds - handing - {SHUN}))
         calm &= not (scarred or was_set_back)
         rest = connected(held.values(), nodes - away)
-        is_clear = not scarred and all(
-            is_clear_cut(it) or _leaves_the_rest(it.kind) or _is_clock_jump(it.kind)
-            for it in held.values()
-        )
+        is_clear = not scarred and all(map(leaves_stalls_visible, held.values()))
         majority = rest if is_clear and 2 * len(rest) > len(nodes) else frozenset()
         return Period(since, until, away, calm, bool(handing), majority)
 
@@ -236,6 +233,11 @@ def spans_of(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Period]
             case _:
                 pass
     yield span(inf)
+
+
+def leaves_stalls_visible(fault: FaultBegan) -> bool:
+    """Return whether the nodes that ``fault`` does not put out of action must still serve."""
+    return is_clear_cut(fault) or _leaves_the_rest(fault.kind) or _is_clock_jump(fault.kind)
 
 
 def _is_clock_jump(kind: str) -> bool:

@@ -200,9 +200,12 @@ class _Worker(Generic[Item, Result]):
 
 def _serve(work: Callable[[Any], Any], connection: Connection, parent: int) -> None:
     die_with_parent(parent)
+    # Linux shares the processors equally among sessions, and each node has its own.  In one
+    # session, all workers together would get no more than a single node.
+    os.setsid()
     multiprocessing.current_process().daemon = False  # Or it could have no pool of its own.
     collect_seldom()
-    # Ctrl-C reaches all processes of the terminal.  The parent handles it, and kills this one.
+    # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     while True:

@@ -58,18 +58,26 @@ class _Stat:
 
 def living(root: int) -> tuple[TreeProcess, ...]:
     """Return process ``root`` and its descendants, parents first, without those that have ended."""
+    return living_trees((root,))[root]
+
+
+def living_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
+    """Return ``living`` for each of ``roots``; all processes are listed only once."""
     stats = {int(path.name): _stat(path) for path in PROC.iterdir() if path.name.isdecimal()}
     children: dict[int, list[int]] = {}
     for pid, stat in stats.items():
         if stat is not None and stat.state not in _ENDED:
             children.setdefault(stat.parent, []).append(pid)
-    first = stats.get(root)
-    found = [] if first is None or first.state in _ENDED else [root]
-    for pid in found:  # The list grows during the loop.
-        found += children.get(pid, ())
-    return tuple(
-        TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
-    )
+    trees = {}
+    for root in roots:
+        first = stats.get(root)
+        found = [] if first is None or first.state in _ENDED else [root]
+        for pid in found:  # The list grows during the loop.
+            found += children.get(pid, ())
+        trees[root] = tuple(
+            TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
+        )
+    return trees
 
 
 def writing(root: int, file: Path) -> set[tuple[int, int]]:

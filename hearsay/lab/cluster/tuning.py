@@ -40,9 +40,11 @@ simulated runs.
 _ONLY_SIMULATED: Final[Mapping[str, tuple[int, ...]]] = {
     # A busy machine delays a process for that long; and long time-outs leave room for few faults.
     "election_timeout_ms": (100, 200, 2000),
-    # These would take all the processor time that a live run has.
+    "request_timeout_ms": (200,),
+    # With these, a correct cluster on a busy machine cannot keep up with its clients.
     "pull_wait_ms": (0,),
-    "snapshot_entries_max": (1,),
+    "entries_max": (1,),
+    "snapshot_entries_max": (1, 3),
 }
 
 LIVE_VALUES: Final = {

@@ -44,13 +44,17 @@ def connected_pairs(roots: Mapping[str, int]) -> set[tuple[str, str]]:
     """
     owners = {
         inode: node
-        for node, root in roots.items()
-        for process in tree.living(root)
+        for process, node in _nodes_by_process(roots).items()
         for inode in sockets_of(process.pid)
     }
     ends = (*_internet_ends("tcp"), *_internet_ends("udp"), *_unix_ends())
     pairs = {(owners[near], owners[far]) for near, far in ends if {near, far} <= owners.keys()}
     return {each for a, b in pairs if a != b for each in ((a, b), (b, a))}
+
+
+def _nodes_by_process(roots: Mapping[str, int]) -> dict[tree.TreeProcess, str]:
+    trees = tree.living_trees(roots.values())
+    return {process: node for node, root in roots.items() for process in trees[root]}
 
 
 def _internet_ends(protocol: str) -> Iterator[tuple[int, int]]:
@@ -130,9 +134,7 @@ class Openers:
             return found
         if inode in sockets_of(os.getpid()):
             return CLIENTS
-        self._known = {
-            member: node for node, root in self._roots().items() for member in tree.living(root)
-        }
+        self._known = _nodes_by_process(self._roots())
         if found := self._owner(inode):
             return found
         # A node may have closed the socket while we were looking for it.

@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.lab.cluster.system import GossipRaft
-from hearsay.lab.cluster.tuning import LIVE_VALUES, VALUES
+from hearsay.lab.cluster.tuning import VALUES
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeSpec
@@ -36,7 +36,6 @@ def node_config(folder: Path, settings: dict[str, int]) -> NodeConfig:
 def test_each_value_gives_a_node_another_configuration(name: str, tmp_path: Path) -> None:
     values = {*VALUES[name], getattr(GossipRaft(), name)}
     assert len({node_config(tmp_path, {name: value}) for value in values}) == len(values)
-    assert set(LIVE_VALUES[name]) - {getattr(GossipRaft(), name)}, "live runs never vary it"
 
 
 def test_simulated_runs_vary_the_same_fields(tmp_path: Path) -> None:
