@@ -289,7 +289,10 @@ def _doubts(
 ) -> Iterator[Inconclusive]:
     if ending is Ending.INTERRUPTED:
         yield Inconclusive(Cause.INTERRUPTED, "the campaign was interrupted")
-    gaps = (*_missing_failovers(tasks, findings), *_gaps(table, record.spec.no_effect_percent))
+    gaps = (
+        *_missing_failovers(record.choices, tasks, findings),
+        *_gaps(table, record.spec.no_effect_percent),
+    )
     yield from (Inconclusive(Cause.LITTLE_TESTED, gap) for gap in gaps)
     canary = findings.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
@@ -297,11 +300,17 @@ def _doubts(
         yield Inconclusive(Cause.SELF_TEST_FAILED, f"the self-test {what}")
 
 
-def _missing_failovers(tasks: Sequence[Task], findings: Findings) -> Iterator[str]:
+def _missing_failovers(
+    choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
+) -> Iterator[str]:
     attempts: dict[str, list[FailoverAttempt]] = {}
     for ran in findings.ran.values():
         if ran.impact is not None:
-            attempts.setdefault(tasks[ran.task].configuration, []).extend(ran.impact.attempts)
+            task = tasks[ran.task]
+            # The few runs of one pool may have hit the leader only briefly, so pools count together.
+            is_pooled = task.choices is not None and choices[task.choices].has_pool
+            system = task.system_name if is_pooled else task.configuration
+            attempts.setdefault(system, []).extend(ran.impact.attempts)
     for system, made in attempts.items():
         if message := missing_failover(made):
             yield f"no failover was tested: in {system}, {message}"

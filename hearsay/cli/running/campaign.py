@@ -193,7 +193,7 @@ def _workers(
         if any(choices.shares_nodes for choices in record.choices):
             return LocalWorkers(place, 1, meanwhile)
         # Live runs mostly wait, but a heavy database must not starve.
-        return LocalWorkers(place, 4 * jobs, meanwhile, spare=3 * jobs - 1)
+        return LocalWorkers(place, 4 * jobs, meanwhile, spare=3 * jobs)
     try:
         from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ImportError as error:
