@@ -307,7 +307,7 @@ def _missing_failovers(
     for ran in findings.ran.values():
         if ran.impact is not None:
             task = tasks[ran.task]
-            # The few runs of one pool may have hit the leader only briefly, so pools count together.
+            # The few runs of one pool may have hit the leader only briefly; pools count together.
             is_pooled = task.choices is not None and choices[task.choices].has_pool
             system = task.system_name if is_pooled else task.configuration
             attempts.setdefault(system, []).extend(ran.impact.attempts)
