@@ -16,8 +16,9 @@ from msgspec import UNSET, Struct
 
 from hearsay.checker.answers import STRIKING_NS
 from hearsay.checker.availability import DOING_MAX, SOURCE, spans_of
+from hearsay.checker.causes import Cause
 from hearsay.checker.failover import FailoverAttempt, attempts_of
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
+from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     Completed,
@@ -46,7 +47,8 @@ _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 class Stall:
     """From ``began`` to ``ended`` no call succeeded; ``calls`` went to the healthy ``nodes``.
 
-    If there is a ``service``, this is true only of its calls.
+    If there is a ``service``, this is true only of its calls.  An ``excuse`` says why Hearsay
+    itself may be the cause.
     """
 
     began: int
@@ -54,6 +56,7 @@ class Stall:
     nodes: tuple[str, ...]
     calls: int
     service: Service | None = None
+    excuse: str = ""
 
     @property
     def length(self) -> int:
@@ -190,6 +193,7 @@ def _stalls(
     bounds = (ops[0].invoked if ops else 0, *_answers(ops), FOREVER)
     silences = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved(events, history, ops)
+    overloads = [it for it in events if type(it) is Note and it.topic == "overload"]
     for since, until, healthy in _healthy_periods(without_calls(events), frozenset(nodes)):
         for first, last in ((max(a, since), min(b, until)) for a, b in silences):
             if last - first <= STALL_MIN_NS:
@@ -202,12 +206,19 @@ def _stalls(
                 recent = _ops_between(history, began - _HOLE_MAX_NS, ended)
                 in_use = healthy & {op.node for op in recent}
                 if ended - began > STALL_MIN_NS and 2 * len(stuck) > len(in_use):
-                    yield Stall(began, ended, tuple(stuck), len(chain))
+                    excuse = next((it.text for it in overloads if began <= it.time <= ended), "")
+                    yield Stall(began, ended, tuple(stuck), len(chain), excuse=excuse)
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
     """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
     too_long = [stall for stall in stalls if stall.length > stall_max_s * 1e9]
+    doubts = [
+        Inconclusive(Cause.SIDE_EFFECT, f"a stall lasted {it.length / 1e9:.1f} s; {it.excuse}")
+        for it in too_long
+        if it.excuse
+    ]
+    too_long = [stall for stall in too_long if not stall.excuse]
     total = [stall for stall in too_long if stall.service is None]
     found = [
         Anomaly(
@@ -232,7 +243,8 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
         if stall in total or all(it.ended < stall.began or stall.ended < it.began for it in total)
     ]
     observed = Observations(used=len(history.ops), what="operations")
-    return conclude(found, observed, f"no stall was longer than {stall_max_s:g} s")
+    note = f"no stall was longer than {stall_max_s:g} s"
+    return conclude(found, observed, note, next(iter(doubts), None))
 
 
 def _answers(ops: Iterable[Op]) -> list[int]:

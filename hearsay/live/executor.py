@@ -103,6 +103,7 @@ class LiveRun:
         self._problem: str | None = None
         self._interrupts: set[str] = set()
         self._stuck, self._has_warned = 0, False
+        self._overload_due = 0
         self._starting: Collection[NodeId] = []
         self._diversion: Callable[[], Awaitable[None]] | None = None
 
@@ -214,7 +215,7 @@ class LiveRun:
                 case WriteEvent():
                     if type(event := effect.event) is Completed:
                         event = replace(event, node=self._clients[event.process].asked)
-                        events += self._warn_if_stuck(event)
+                        events += self._warn_if_stuck(event) + self._note_overload(event)
                     elif type(event) is Stuck:
                         event = replace(event, excuse=self._system.overload())
                     events.append(event)
@@ -293,6 +294,14 @@ class LiveRun:
             " meanwhile; give it a time limit, or lower Clients.connect_timeout_s"
         )
         return [Note(time=ended.time, text=text, topic="clients")]
+
+    def _note_overload(self, ended: Completed) -> list[Note]:
+        """Return a note, once a second at most, if Hearsay may have made this call fail."""
+        if type(ended.outcome) is Ok or ended.time < self._overload_due:
+            return []
+        self._overload_due = ended.time + SECOND
+        text = self._system.overload()
+        return [Note(time=ended.time, text=text, topic="overload")] if text else []
 
     def _close(self, process: ProcessId) -> None:
         client = self._clients.pop(process)

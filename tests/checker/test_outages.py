@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.outages import check_stalls, impact_of, stalls_of
 from hearsay.checker.stats import outages_by_service
-from hearsay.checker.verdict import Invalid, Valid, signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, signatures
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,
@@ -138,6 +138,14 @@ def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults()
     assert isinstance(verdict := check_stalls(stalls, history, 5), Invalid)
     assert "for 5.9 s from 3.000 s on" in verdict.anomalies[0].explanation
     assert verdict.anomalies[0].details == ("kill of n0, 2.000 s to 12.000 s",)
+
+
+@pytest.mark.parametrize(("second", "verdict"), [(5, Inconclusive), (1, Invalid), (10, Invalid)])
+def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
+    second: int, verdict: type
+) -> None:
+    events, history = journal([Note(time=at(second), text="slowed n1", topic="overload")])
+    assert isinstance(check_stalls([*stalls_of(events, history, NODES)], history, 5), verdict)
 
 
 @pytest.mark.parametrize(("reader", "found"), [("n1", ("it: stall: changes",)), ("n0", ())])

@@ -37,20 +37,18 @@ The limits are so low that they are reached all the time.  A value that is repea
 simulated runs.
 """
 
-_ONLY_SIMULATED: Final[Mapping[str, tuple[int, ...]]] = {
-    # A busy machine delays a process for that long; and long time-outs leave room for few faults.
-    "election_timeout_ms": (100, 200, 2000),
-    "request_timeout_ms": (200,),
-    # With these, a correct cluster on a busy machine cannot keep up with its clients.
-    "pull_wait_ms": (0,),
-    "entries_max": (1,),
-    "snapshot_entries_max": (1, 3),
+LIVE_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
+    **{name: tuple(dict.fromkeys(values)) for name, values in VALUES.items()},
+    # A busy machine delays a process for 200 ms; and long time-outs leave room for few faults.
+    "election_timeout_ms": (300, 500, 1000),
+    "request_timeout_ms": (500,),
+    # With less, a correct cluster on a busy machine cannot keep up with its clients.
+    "pull_wait_ms": (200, 500),
+    "entries_max": (8, 256),
+    "snapshot_entries_max": (10, 100, 10_000),  # A snapshot hides what is wrong in the log file.
+    "snapshot_chunk_bytes": (500, 2_000, 256 * 1024),  # A live run stores little.
 }
-
-LIVE_VALUES: Final = {
-    name: tuple(it for it in dict.fromkeys(values) if it not in _ONLY_SIMULATED.get(name, ()))
-    for name, values in VALUES.items()
-}
+"""The same for live runs."""
 
 _HEARTBEAT_INTERVAL_MS: Final = 100
 
